@@ -148,6 +148,18 @@ test('the leader excludes nothing while a replica ignores rosters', async () => 
   await expectLimit(fleet, NEWCOMER, 'ledger');
 });
 
+test('a new leader evicts nothing before it knows that every replica is upgraded', async () => {
+  const fleet = await startFleet({ placesMax: Infinity });
+  await sendEach(fleet, [NEWCOMER, ...createTenants('junk', SHARES_PER_SESSION_MAX, Unit.HOUR)]);
+  fleet.placesMax = PLACES_MAX;
+  await fleet.restart([0, 1]);
+  // The old replica has just renewed its lease, so the new leader hears from the others first.
+  await sendEach(fleet, [SITE], 2);
+  fleet.elect(0);
+  await sendEach(fleet, [NEWCOMER]);
+  await expectLimit(fleet, NEWCOMER, 'ledger');
+});
+
 test.each([SHARES_PER_SESSION_MAX + 1, RESOURCES_MAX])(
   'an upgrade of a ledger with %i accounts keeps the counts of both stores',
   async (size) => {

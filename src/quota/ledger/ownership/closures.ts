@@ -65,6 +65,10 @@ export class Closures {
     }
   }
 
+  get isEmpty(): boolean {
+    return this.#byUnit.size === 0;
+  }
+
   find(unit: Unit, time: WallMs): Closure | undefined {
     const closure = this.#byUnit.get(unit);
     return closure?.endsAt === computeEnd(unit, time) ? closure : undefined;

@@ -33,7 +33,7 @@ export class Ownership {
   readonly #getNamed: () => NamedQuotas;
   readonly #closures: Closures;
   readonly #rosters = new RosterBuilder();
-  /** Whether each session follows rosters. A session that has sent this leader no request is assumed to. */
+  /** Whether each session follows rosters, once it has sent this leader a request. */
   readonly #followsRosters = new Map<SessionId, boolean>();
   /** When each account was proposed that is not applied yet. Each takes a place, which bounds the map. */
   readonly #opening = new Map<string, WallMs>();
@@ -49,8 +49,10 @@ export class Ownership {
   get isEnabled(): boolean {
     const { sessions } = this.#ledger;
     if (this.#options.placesMax === Infinity || sessions.size > SESSIONS_MAX) return false;
-    if (this.#followsRosters.size === 0) return false;
-    return [...sessions.keys()].every((session) => this.#followsRosters.get(session) !== false);
+    const answers = [...sessions.keys()].map((session) => this.#followsRosters.get(session));
+    if (answers.includes(false) || !answers.includes(true)) return false;
+    // A new leader cannot wait for a dead leader's session, but it starts no eviction that an old replica would undo.
+    return !answers.includes(undefined) || !this.#closures.isEmpty || !this.#isOversized;
   }
 
   /** The places that a resource can take without being named. It is negative if named ones exceed the maximum. */
