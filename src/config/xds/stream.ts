@@ -1,6 +1,7 @@
 /** One gRPC stream to the xDS control plane. It carries raw bytes, because another thread parses the limits. */
 
 import { readFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import {
   type ChannelCredentials,
@@ -8,10 +9,12 @@ import {
   Client,
   type ClientDuplexStream,
   credentials,
+  experimental,
   Metadata,
   status,
 } from '@grpc/grpc-js';
 import { getErrorMessage } from '../../core/error-text.ts';
+import { checkTlsName, encodeTlsName } from '../../runtime/tls-name.ts';
 
 const SERVICE = '/envoy.service.discovery.v3.AggregatedDiscoveryService/';
 /** gRPC servers close connections that ping more often than every 5 minutes. */
@@ -99,7 +102,8 @@ export class XdsStream {
   }
 }
 
-function createChannelOptions({ tls, messageBytesMax }: XdsServer): ChannelOptions {
+function createChannelOptions({ url, tls, messageBytesMax }: XdsServer): ChannelOptions {
+  const tlsName = tls === null ? '' : tls.serverName || findIpAddress(url);
   return {
     'grpc.max_receive_message_length': messageBytesMax,
     'grpc.keepalive_time_ms': KEEPALIVE_MS,
@@ -108,11 +112,15 @@ function createChannelOptions({ tls, messageBytesMax }: XdsServer): ChannelOptio
     // Each attempt gets its own connection, so that it resolves DNS and reads the TLS files again.
     'grpc.use_local_subchannel_pool': 1,
     'grpc.enable_retries': 0,
-    ...(tls !== null &&
-      tls.serverName !== '' && {
-        'grpc.ssl_target_name_override': tls.serverName,
-      }),
+    ...(tlsName !== '' && { 'grpc.ssl_target_name_override': encodeTlsName(tlsName) }),
   };
+}
+
+/** Returns the first IP address of a gRPC target, or '' if the target names a host or a socket. */
+function findIpAddress(target: string): string {
+  const [endpoint = ''] = target.replace(/^(?:dns|ipv4|ipv6):(?:.*\/)?/, '').split(',');
+  const host = experimental.splitHostPort(endpoint)?.host ?? '';
+  return isIP(host) === 0 ? '' : host;
 }
 
 function formatEndReason(code: status, details: string): string {
@@ -131,7 +139,9 @@ function createCredentials(tls: XdsTls | null): ChannelCredentials {
   try {
     // As in Go, an intermediate CA is a trust anchor even without its root.
     const options = { ca: cas, allowPartialTrustChain: true, ...(key && cert && { key, cert }) };
-    return credentials.createFromSecureContext(createSecureContext(options));
+    return credentials.createFromSecureContext(createSecureContext(options), {
+      checkServerIdentity: checkTlsName,
+    });
   } catch (cause) {
     // Files are rotated one at a time, so the certificate and key may briefly mismatch.
     const files = [certPath, keyPath, caPath].filter((path) => path !== '').join(', ');

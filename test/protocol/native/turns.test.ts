@@ -58,8 +58,9 @@ it('spreads small TLS records over several turns', async () => {
   const socket = connectTls({ port, host: 'localhost', ca: readPem('ca'), ALPNProtocols: ['h2'] });
   await once(socket, 'secureConnect');
   socket.setMaxSendFragment(512);
+  // Node 26 joins records into chunks of up to 16 KiB, so a call with its headers must be larger than that.
   const calls = Array.from({ length: CALLS }, (_, i) =>
-    call(2 * i + 1, 'x'.repeat(1000), callFields(PATH)),
+    call(2 * i + 1, 'x'.repeat(16_370), callFields(PATH)),
   );
   socket.resume().write(Buffer.concat([PREFACE, settings(), ...calls]));
   while (turns.length < CALLS) await new Promise(setImmediate);

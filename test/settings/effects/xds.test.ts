@@ -1,4 +1,6 @@
 /** The xDS client's settings, from the variable to the exchange with a control plane. */
+import { once } from 'node:events';
+import { createServer } from 'node:tls';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { createXdsFeed } from '../../../src/service/xds-source.ts';
@@ -49,6 +51,7 @@ test('XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES refuses a larger response', async () => {
 test.each([
   ['server', '', /connected to the xDS/],
   ['envoy', '', /does not match certificate/],
+  ['server', '127.0.0.2', /does not match certificate/],
   ['envoy', 'envoy.test', /connected to the xDS/],
   ['server', 'envoy.test', /does not match certificate/],
 ])('the %s certificate with CONFIG_GRPC_XDS_SERVER_TLS_SAN=%s logs %s', async (name, san, line) => {
@@ -63,6 +66,26 @@ test.each([
   await expect.poll(readLog).not.toBe('');
   expect(readLog()).toMatch(line);
 });
+
+test.each(['', 'dns:///', 'ipv4:'])(
+  'the address in %s127.0.0.1 is not sent as SNI, which Node 26 refuses',
+  async (scheme) => {
+    const serverName = Promise.withResolvers<string>();
+    await using server = createServer({
+      SNICallback: (name, finish) => {
+        serverName.resolve(name);
+        finish(new Error('the test needs only the name'));
+      },
+    });
+    const port = await freePort();
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+    await startFeed(port, {
+      CONFIG_GRPC_XDS_SERVER_URL: `${scheme}127.0.0.1:${port}`,
+      CONFIG_GRPC_XDS_SERVER_USE_TLS: 'true',
+    });
+    expect(await serverName.promise).toBe('127.0.0.1.address.invalid');
+  },
+);
 
 test('the backoff settings decide the delays between attempts', { tags: 'slow' }, async () => {
   const readLog = await startFeed(await freePort(), {

@@ -13,9 +13,9 @@ import {
 } from '@grpc/grpc-js';
 import type { DurationMs } from '../../../core/time.ts';
 import type { ExchangeRequest, ExchangeResponse } from '../../../gen/weir/peer/v1/peer_pb.ts';
+import { encodeTlsName } from '../../../runtime/tls-name.ts';
 import type { VoterEndpoint } from '../discovery/voter-endpoint.ts';
 import { EXCHANGE, MESSAGE_BYTES_MAX, type Method } from './peer-rpc.ts';
-import { encodeTlsName } from './peer-tls.ts';
 
 export type ExchangeStream = ClientDuplexStream<ExchangeRequest, ExchangeResponse>;
 
