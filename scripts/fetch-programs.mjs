@@ -13,7 +13,6 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withFileLock } from './exclusive.mjs';
-import { installPackages } from './install-packages.mjs';
 import {
   buildRelease,
   findGoBuild,
@@ -308,11 +307,9 @@ function defineOlderEnvoy(version) {
 /** Only the previous release starts often enough to repay a build. */
 function defineReleaseProgram(name, commit, { isBundled = false } = {}) {
   const folder = join(CACHE, `weir-${commit.slice(0, 7)}`);
-  const install = async () => {
+  const install = () => {
     const source = fromHistory(commit, ROOT, folder, 'src/main.ts');
-    if (!isBundled) return source;
-    await installPackages();
-    return buildRelease(folder, ROOT);
+    return isBundled ? buildRelease(folder) : source;
   };
   return {
     name,

@@ -18,7 +18,6 @@ import {
   renameSync,
   rmSync,
   statSync,
-  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { basename, delimiter, dirname, join } from 'node:path';
@@ -344,19 +343,16 @@ export function fromHistory(commit, repository, folder, program) {
  * and it starts much faster than the source.
  *
  * @param {string} folder
- * @param {string} repository lends its bundler, because the release has no development packages
  */
-export function buildRelease(folder, repository) {
+export function buildRelease(folder) {
   const path = join(folder, 'dist/main.js');
   if (isProgram(path)) return path;
-  const bundler = join(folder, 'node_modules/rolldown');
-  rmSync(bundler, { force: true });
-  symlinkSync(join(repository, 'node_modules/rolldown'), bundler);
-  try {
-    run(findProjectNode(), [join(folder, 'scripts/build.mjs')]);
-  } finally {
-    rmSync(bundler);
-  }
+  const flags = ['--ignore-scripts', '--prefer-offline', '--loglevel=error', '--prefix', folder];
+  // The release needs its own bundler, because its build fails on any warning that a newer one adds.
+  run(...buildNpmCommand(['ci', '--include=dev', '--include=optional', ...flags]));
+  for (const script of ['bundler-binding.mjs', 'build.mjs'])
+    run(findProjectNode(), [join(folder, 'scripts', script)]);
+  run(...buildNpmCommand(['prune', '--omit=dev', '--omit=optional', ...flags]));
   // This marks the build as complete for `isProgram`.
   chmodSync(path, 0o755);
   return path;
