@@ -69,10 +69,14 @@ export async function copyAsRepository(folder: string): Promise<void> {
   await run('sh', ['-c', commit], { cwd: folder });
 }
 
-/** Installs exactly the minimum Node version of package.json once per clone, and returns the path of its binary. */
-export async function installOldestNode(project: UserProject): Promise<string> {
+/** Installs exactly the minimum Node version of package.json. */
+export function installOldestNode(project: UserProject): Promise<string> {
+  return installNode(project, packageJson.engines.node.replace('>=', ''));
+}
+
+/** Installs a Node version once per clone, and returns the path of its binary. */
+export async function installNode(project: UserProject, version: string): Promise<string> {
   const name = `node-${process.platform}-${process.arch}`;
-  const version = packageJson.engines.node.replace('>=', '');
   const folder = join(ROOT, `.cache/node-${version}`);
   await withFileLock(`${folder}.lock`, async () => {
     // npm writes this file last.
