@@ -103,7 +103,8 @@ async function writeBundle(dist, plugins) {
     // Only the unbundled source calls `import.meta.resolve`.
     transform: { target: 'node20.15', define: { 'import.meta.resolve': 'undefined' } },
     plugins: [moduleUrlPlugin, ...plugins],
-    checks: { ineffectiveDynamicImport: false },
+    // Both warnings report a missed optimization. A re-export cycle in @connectrpc/connect causes the second one.
+    checks: { ineffectiveDynamicImport: false, ineffectiveChunkOptimization: false },
     onLog: failOnWarning,
   });
   const { output } = await bundle.write({

@@ -68,7 +68,7 @@ export function classifyConnectionError(error: unknown): RedisErrorRow {
 }
 
 /** The ioredis messages for invalid RESP and for an unsolicited reply. */
-const PROTOCOL_ERROR = /^(?:Unknown RESP type|Command queue state error)/;
+const PROTOCOL_ERROR = /^(?:Unknown RESP type|Expected CRLF|Command queue state error)/;
 
 /** ioredis sets no code for socket timeouts and protocol errors, so this supplies one. */
 function getErrorCode(error: unknown): string {

@@ -93,6 +93,7 @@ test.each(codes)('classifies the error code %s as %s', (code, name) => {
 
 test.each([
   [new Error('Socket timeout. Expecting data, but did not receive any'), 'timed_out'],
+  [new Error('Expected CRLF after length-prefixed string, got byte 72 "H"'), 'protocol'],
   [new Error('Unknown RESP type 72 "H". Please report this.'), 'protocol'],
   [new Error('Connection is closed.'), 'lost'],
   ['no error at all', 'lost'],

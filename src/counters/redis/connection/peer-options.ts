@@ -60,6 +60,8 @@ export function buildClientOptions(options: PeerOptions) {
     protocol: 2,
     enableReadyCheck: false,
     disableClientInfo: true,
+    // Weir handles failovers itself, so ioredis must not pause writes or extend timeouts.
+    maintNotifications: 'disabled',
     lazyConnect: true,
     enableOfflineQueue: false,
     maxRetriesPerRequest: 0,
