@@ -35,11 +35,12 @@ test('DEBUG_PROFILES=false refuses a profile', async () => {
 test('ADMIN_HOST moves the admin port to another address', async () => {
   const port = await freePort();
   const env = { ADMIN_HOST: '127.0.0.2', ADMIN_PORT: String(port) };
-  await using _service = await startInProcessService({ files, env });
+  await using service = await startInProcessService({ files, env });
   await expect(fetch(`http://127.0.0.2:${port}/`, { method: 'HEAD' })).resolves.toBeInstanceOf(
     Response,
   );
   expect(await isListening(port)).toBe(false);
+  expect(await isListening(service.ports.http)).toBe(true);
 });
 
 test('GRPC_SERVER_TLS_MIN_VERSION=1.3 refuses TLS 1.2', async () => {
