@@ -147,6 +147,22 @@ async function watchTraffic(
     .toContain('"refused":[{');
 }
 
+/** Weir drops abuse events beyond its rate, so new clients exceed their limits until each type has been recorded. */
+async function causeAbuseEvents(outputs: Outputs, { client }: RunningSetup): Promise<void> {
+  const kinds = KINDS.filter(({ file }) => /block_for|warn_near/.test(JSON.stringify(file)));
+  let round = 0;
+  await expect
+    .poll(async () => {
+      round += 1;
+      for (const kind of kinds)
+        await client.collectCodes(buildRequest(kind, `markerrequest${round}`), 2);
+      return ['over-limit', 'near-limit', 'blocked'].filter(
+        (name) => outputs.find('events', `name ${name}`) === null,
+      );
+    }, POLL)
+    .toEqual([]);
+}
+
 /** Stopping flushes the spans and the StatsD counters. */
 async function stopAndRead(outputs: Outputs, replica: RunningSetup): Promise<void> {
   await outputs.readPages(replica);
@@ -195,10 +211,7 @@ test.for(SETUPS)('values appear only where the guide says with $name', async (se
       return listUnseen(outputs, setup);
     }, POLL)
     .toEqual([]);
-  for (const name of ['over-limit', 'near-limit', 'blocked'])
-    await expect
-      .poll(() => outputs.find('events', `name ${name}`), { message: name })
-      .not.toBeNull();
+  await causeAbuseEvents(outputs, serving);
 
   // A Redis without AUTH refuses Weir with an error that quotes the password.
   await redis.kill();
