@@ -91,6 +91,8 @@ describeWithChromium('with reworded responses, the console', (chromiumPath) => {
     await see(ANN, /^bob blocked this customer on .*: fraud$/, 'Customer blocked');
     await change('customer unblock shop user=ann');
     await see(ANN, 'Customer unblocked');
+    await change('override set shop user=ann --limit 0');
+    await see(ANN, /^bob blocked this client until .*: fraud$/);
   });
 
   test('shows an unlimited customer, and the options of limits', async () => {

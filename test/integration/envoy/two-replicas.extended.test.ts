@@ -161,7 +161,7 @@ describeWithEnvoy('two replicas behind Envoy', (envoyPath) => {
     await weir(0, 'counter', 'reset', 'supplied', 'tenant=acme', '--reason', 'test');
     expect(await countAllowed('supplied', 2)).toBe(2);
     await weir(0, 'override', 'set', 'supplied', 'tenant=acme', '--limit', '0', '--reason', 'test');
-    await expect.poll(() => explain(1)).toContain('0/hour');
+    await expect.poll(() => explain(1)).toContain(', blocked');
     expect(await countAllowed('supplied', 4)).toBe(0);
 
     // Round robin would allow all of these, by sending the checks to one replica and the costs to the other.
