@@ -9,6 +9,7 @@ import { describeWithMovedClock } from '../support/programs.ts';
 import { EVENT_MS_MAX, until } from '../support/waiting.ts';
 import { Deployment, probeAtRest } from './deployment.ts';
 import type { Resources } from './probe.ts';
+import { SMALL_LIMIT, SmallLimit } from './small-limit.ts';
 import { syncRedisClocks, Traffic } from './traffic.ts';
 
 const MONTHS = 8;
@@ -20,6 +21,8 @@ const POLL_MS = 1000;
 /** The grants for this many tenants fill the rest of the Raft log quickly. */
 const SNAPSHOT_TENANTS = 30;
 const TRIAL_LIMIT = 10;
+/** Tenants never near their limit, so they are rejected only if a working leader takes over a second. */
+const FALSE_REJECTION_RATIO_MAX = 0.01;
 const MIB = 1024 * 1024;
 /** How far a voter may exceed its memory of SETTLED_MONTH. This leaves room for a full Raft log. */
 const MEMORY_GROWTH_MAX = { heapBytes: 3 * MIB, bufferBytes: MIB };
@@ -43,6 +46,10 @@ descriptors:
   - key: tenant
     on_store_failure: closed
     rate_limit: { unit: day, requests_per_unit: 100000, quota: leased }
+  - key: site
+    value: all
+    on_store_failure: closed
+    rate_limit: { unit: day, requests_per_unit: ${SMALL_LIMIT}, quota: leased }
   - key: sync
     on_store_failure: closed
     rate_limit: { unit: minute, requests_per_unit: 100000 }
@@ -67,15 +74,22 @@ async function readUsage(
 }
 
 /** Replicas report their hits when they renew. A hit that the leader allowed too late stays counted. */
-async function auditLedgers({ fleet }: Deployment, { leased }: Traffic): Promise<void> {
-  expect(leased.served, 'leased hits served').toBeGreaterThan(leased.rejected);
+async function auditLedgers(
+  { fleet }: Deployment,
+  { leased }: Traffic,
+  small: SmallLimit,
+): Promise<void> {
+  expect(leased.rejected, 'false rejections').toBeLessThan(
+    FALSE_REJECTION_RATIO_MAX * leased.served,
+  );
+  const usedMin = leased.served + small.served - small.stranded;
+  const usedMax =
+    leased.served + leased.rejected + Math.min(SMALL_LIMIT, small.served + small.rejected);
   for (const voter of fleet.voters) {
     const readUsed = async (): Promise<number> =>
       (await voter.readMetrics())?.sum('weir_quota_window_hits', 'state="used"') ?? 0;
-    const used = await until(readUsed, (hits) => hits >= leased.served, EVENT_MS_MAX, POLL_MS);
-    expect(used, `hits in the ledger of ${voter.id}`).toBeLessThanOrEqual(
-      leased.served + leased.rejected,
-    );
+    const used = await until(readUsed, (hits) => hits >= usedMin, EVENT_MS_MAX, POLL_MS);
+    expect(used, `hits in the ledger of ${voter.id}`).toBeLessThanOrEqual(usedMax);
   }
 }
 
@@ -88,7 +102,11 @@ async function waitForSnapshots({ fleet }: Deployment): Promise<void> {
   expect(await fleet.sum('weir_quota_snapshots_total')).toBeGreaterThan(0);
 }
 
-async function playMonth(deployment: Deployment, month: number): Promise<Traffic> {
+async function playMonth(
+  deployment: Deployment,
+  month: number,
+  small: SmallLimit,
+): Promise<Traffic> {
   const { fleet, redisNodes } = deployment;
   const { replicas, voters } = fleet;
   const traffic = new Traffic(month);
@@ -102,10 +120,11 @@ async function playMonth(deployment: Deployment, month: number): Promise<Traffic
   await traffic.sendDuring(voters, () => deployment.replaceLessee(`pod-${month}`));
   if (month === MONTHS - 1)
     await traffic.sendDuring(replicas, () => waitForSnapshots(deployment), SNAPSHOT_TENANTS);
-  await auditLedgers(deployment, traffic);
-  // A frozen leader can lose its session, and the ledger then records its unreported hits as stranded instead of used.
-  await traffic.sendDuring(replicas, () => deployment.changeLeader(), 0);
-  await auditLedgers(deployment, traffic);
+  await small.open(replicas[0]!);
+  await auditLedgers(deployment, traffic, small);
+  // The tenants pause, because their failure mode may reject them while there is no leader.
+  await traffic.sendDuring(replicas, () => small.exhaustAcrossLeaderChange(deployment), 0);
+  await auditLedgers(deployment, traffic, small);
 
   await deployment.waitForSum('weir_local_ledger_counters', 0);
   for (const metric of ['weir_local_hits_lost_total', 'weir_local_hits_unknown_total'])
@@ -158,10 +177,11 @@ describeWithMovedClock('a deployment that runs for months', (faketime) => {
     const deployment = await Deployment.start(faketime, getNoon(0), buildLimits(0));
     const samples: Sample[] = [];
     for (let month = 0; month < MONTHS; month++) {
-      const { served, leased } = await playMonth(deployment, month);
+      const small = new SmallLimit();
+      const { served, leased } = await playMonth(deployment, month, small);
       const sample = await takeSample(deployment);
       samples.push(sample);
-      process.stdout.write(`month ${month}: ${JSON.stringify({ leased, ...sample })}\n`);
+      process.stdout.write(`month ${month}: ${JSON.stringify({ leased, small, ...sample })}\n`);
       if (month > SETTLED_MONTH) expectSteadyMemory(samples[SETTLED_MONTH] as Sample, sample);
       await deployment.skipTo(getNoon(month + 1));
       await Promise.all(deployment.fleet.replicas.map(syncRedisClocks));

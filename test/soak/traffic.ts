@@ -85,7 +85,7 @@ export async function syncRedisClocks(replica: Replica): Promise<void> {
   );
 }
 
-async function isAllowed(client: RlsClient, key: string, value: string): Promise<boolean> {
+export async function isAllowed(client: RlsClient, key: string, value: string): Promise<boolean> {
   const { overallCode } = await client.decide({
     domain: 'shop',
     descriptors: [{ entries: [{ key, value }] }],
