@@ -1,7 +1,7 @@
 /** Fills the disk of a follower, then of the leader, then of every voter. */
 import { expect, test } from 'vitest';
 import { pause, until } from '../support/child.ts';
-import { StallWatch } from '../support/stall-watch.ts';
+import { StallWatch } from '../support/runner/stall-watch.ts';
 import { AMPLE, GroupFixture, HOT, PATIENT_ENV } from './quota/fixture.ts';
 import { type Replica, waitForMetric } from './quota/fleet.ts';
 import {

@@ -1,7 +1,7 @@
 /** Kills the leader and restarts it with its disk while demand exceeds the limit. */
 import { expect, test } from 'vitest';
 import { pause } from '../support/child.ts';
-import { StallWatch } from '../support/stall-watch.ts';
+import { StallWatch } from '../support/runner/stall-watch.ts';
 import { expectTiming } from '../support/timing.ts';
 import { AMPLE, GroupFixture, HOT, PATIENT_ENV } from './quota/fixture.ts';
 import { type Fleet, getReplicaIndex } from './quota/fleet.ts';

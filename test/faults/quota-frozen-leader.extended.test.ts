@@ -1,7 +1,7 @@
 /** Freezes the leader past its lease and term, so it resumes believing that it still leads. */
 import { expect, test } from 'vitest';
 import { pause, until } from '../support/child.ts';
-import { StallWatch } from '../support/stall-watch.ts';
+import { StallWatch } from '../support/runner/stall-watch.ts';
 import { expectFasterThan } from '../support/timing.ts';
 import { GroupFixture, HOT } from './quota/fixture.ts';
 import { getReplicaIndex, type Replica } from './quota/fleet.ts';

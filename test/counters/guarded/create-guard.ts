@@ -8,7 +8,7 @@ import {
 } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { CounterStore } from '../../../src/limiter/counter-store.ts';
-import { closeAfterTest } from '../../support/closing.ts';
+import { closeAfterTest } from '../../support/runner/closing.ts';
 
 type GuardOptions = Partial<GuardedStoreOptions> & { readonly replicas?: number };
 

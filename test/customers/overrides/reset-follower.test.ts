@@ -20,8 +20,8 @@ import {
   describeResult,
   SharedStore,
 } from '../../limiter/lockouts/lockout-replica.ts';
-import { closeAfterTest } from '../../support/closing.ts';
 import { testDescriptor } from '../../support/rules.ts';
+import { closeAfterTest } from '../../support/runner/closing.ts';
 
 const DAY_MS = 86_400_000;
 const USERS = Array.from({ length: 30 }, (_, index) => `user${index}`);

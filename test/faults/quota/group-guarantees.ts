@@ -1,7 +1,7 @@
 /** Assertions for the guarantees of a quota group under any replica fault. */
 import { expect } from 'vitest';
 import { BURST_DIVISOR } from '../../../src/core/rules/leased/quota.ts';
-import { STALL_MS_MIN, type StallWatch } from '../../support/stall-watch.ts';
+import { STALL_MS_MIN, type StallWatch } from '../../support/runner/stall-watch.ts';
 import { expectUnlessStalled } from '../../support/timing.ts';
 import { computeMaxExcess } from './admitted.ts';
 import type { Fleet, Replica } from './fleet.ts';

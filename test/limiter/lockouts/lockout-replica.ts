@@ -4,9 +4,9 @@ import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-count
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { ChargeGroup, ChargeListener } from '../../../src/limiter/counter-store.ts';
 import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
-import { closeAfterTest } from '../../support/closing.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { testDescriptor } from '../../support/rules.ts';
+import { closeAfterTest } from '../../support/runner/closing.ts';
 import { createWorld } from '../world.ts';
 
 export const MINUTE = 60_000;

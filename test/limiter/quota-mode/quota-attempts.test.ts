@@ -8,9 +8,9 @@ import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
 import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
 import { FailingStore } from '../../counters/guarded/failing-store.ts';
 import { buildStore } from '../../counters/redis/fixture.ts';
-import { closeAfterTest } from '../../support/closing.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { TestDescriptor } from '../../support/rules.ts';
+import { closeAfterTest } from '../../support/runner/closing.ts';
 import { testScenarios } from '../scenario.ts';
 import { createWorld, summarize, type World } from '../world.ts';
 

@@ -14,8 +14,8 @@ import { freePort } from '../../support/free-ports.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { StallWatch } from '../../support/runner/stall-watch.ts';
 import { parseTestSettings } from '../../support/settings.ts';
-import { StallWatch } from '../../support/stall-watch.ts';
 import { expectUnlessStalled } from '../../support/timing.ts';
 
 const FILES = {

@@ -17,6 +17,7 @@ globalThis.setInterval = new Proxy(setInterval, {
 
 /** A stack keeps its objects alive, which would look like a leak in a long test. */
 function forgetCleared(): void {
+  // oxlint-disable-next-line no-underscore-dangle -- the name is Node's
   for (const interval of origins.keys()) if (interval._destroyed === true) origins.delete(interval);
 }
 

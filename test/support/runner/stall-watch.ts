@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pause } from './waiting.ts';
+import { pause } from '../waiting.ts';
 
 const PROBE_INTERVAL_MS = 100;
 /** Another process can fare worse than this one, so this is a tenth of the timeouts at stake. */
