@@ -77,16 +77,17 @@ function describeCounters(
       title: 'Rejected',
       text: 'The domain is closed, so its limits reject all requests.',
     };
+  const overrides = record?.overrides ?? [];
   if (enforced.some(({ isBlocked }) => isBlocked)) {
     const text = [record, owner].some((known) => known?.customer?.blocked)
       ? describeBlock(record?.history ?? [])
-      : (describeBlockingOverride(record?.overrides ?? []) ??
+      : (describeBlockingOverride(overrides) ??
         'Every request is rejected. Look for a block under Overrides, or for a blocked customer.');
     return { tone: 'bad', title: 'Blocked', text };
   }
   const over =
     enforced.find(({ blockedUntil }) => blockedUntil) ?? enforced.find(({ isOver }) => isOver);
-  if (over !== undefined) return describeRejection(over, record?.overrides ?? []);
+  if (over !== undefined) return describeRejection(over, overrides);
   const unknownCounter = counters.find(({ unknown }) => unknown !== '');
   if (unknownCounter !== undefined)
     return { tone: 'warning', title: 'Usage unknown', text: toSentence(unknownCounter.unknown) };
