@@ -22,8 +22,12 @@ const SAMPLE =
 export const everFired = (labels: string, selector = ''): string =>
   `group by (${labels}) (last_over_time(ALERTS{alertstate="firing",${selector}}[1d]))`;
 
-export function queryPanel(title: string, label: string, condition = ''): string {
-  const queries = listPanelQueries('2m').filter(({ source }) => source.endsWith(`, ${title}`));
+/** Queries all of a panel's lines, or only the one whose legend is `line`. */
+export function queryPanel(title: string, label: string, condition = '', line?: string): string {
+  const queries = listPanelQueries('2m').filter(
+    ({ source, legend }) =>
+      source.endsWith(`, ${title}`) && (line === undefined || legend === line),
+  );
   const expr = queries.map(({ expression }) => `(${expression}) ${condition}`).join(' or ');
   return `group by (${label}) (${expr})`;
 }

@@ -62,7 +62,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
     },
     alerts: BYPASSED,
     problems: ['wrong_protocol'],
-    panel: ['Failed open', '> 0.99', ''],
+    panel: ['Failed open', '> 0.99', '', 'failed open'],
   },
   'Envoy has no endpoints, and fails closed': {
     envoy: {
@@ -70,7 +70,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
       adapt: (envoy) => configureFilter(envoy, { failure_mode_deny: true }),
     },
     alerts: ['WeirBypassed'],
-    panel: ['Failed open', '> 0.99', ''],
+    panel: ['Failed open', '> 0.99', '', 'failed open or closed'],
   },
   'Envoy uses TLS': {
     envoy: {

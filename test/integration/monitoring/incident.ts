@@ -26,8 +26,8 @@ export interface Incident extends FleetOptions {
   readonly isTimed?: boolean;
   /** What the log and the panel Problems report. */
   readonly problems?: readonly ProblemKind[];
-  /** One of the panel's queries meets the condition, for a series with this label. */
-  readonly panel?: readonly [title: string, condition: string, label: string];
+  /** The line with this legend, or else any line, meets the condition, for a series with this label. */
+  readonly panel?: readonly [title: string, condition: string, label: string, legend?: string];
 }
 
 /** Returns promtool's complaints, which are empty if the alerts and panels are as expected. */
@@ -64,7 +64,7 @@ export async function runIncident(envoyPath: string, incident: Incident): Promis
     ],
   ];
   const shown: Check[] = panel
-    ? [[end, queryPanel(panel[0], panel[2].replace(/=.*/, ''), panel[1]), panel[2]]]
+    ? [[end, queryPanel(panel[0], panel[2].replace(/=.*/, ''), panel[1], panel[3]), panel[2]]]
     : [];
   if (incident.isTimed !== true) return await fleet.check([...checks, ...shown]);
   await expectTimedChecks(fleet, checks);

@@ -5,7 +5,7 @@ import { readDashboards, readRules } from '../../monitoring/shipped.ts';
 interface Panel {
   readonly title: string;
   readonly panels?: readonly Panel[];
-  readonly targets?: readonly { readonly expr: string }[];
+  readonly targets?: readonly { readonly expr: string; readonly legendFormat?: string }[];
 }
 export interface Board {
   readonly title: string;
@@ -26,6 +26,7 @@ export interface Query {
   /** The panel or rule that contains the query. */
   readonly source: string;
   readonly expression: string;
+  readonly legend?: string | undefined;
 }
 
 export function readBoards(): Board[] {
@@ -38,8 +39,9 @@ export function listPanelQueries(range: string, boards = readBoards()): Query[] 
     panels
       .flatMap((panel) => [panel, ...(panel.panels ?? [])])
       .flatMap((panel) =>
-        (panel.targets ?? []).map(({ expr }) => ({
+        (panel.targets ?? []).map(({ expr, legendFormat }) => ({
           source: `${title}, ${panel.title}`,
+          legend: legendFormat,
           expression: substituteVariables(expr, range),
         })),
       ),
