@@ -4,14 +4,7 @@ import { escapeInvisible } from '../core/visible-text.ts';
 
 type Tag = keyof JSX.IntrinsicElements;
 export type Content =
-  | VNode<never>
-  | JSX.Element
-  | string
-  | number
-  | boolean
-  | null
-  | undefined
-  | readonly Content[];
+  VNode<never> | JSX.Element | string | number | boolean | null | undefined | readonly Content[];
 
 /**
  * `selector` is a tag with optional classes, such as `td.number`. Invisible characters in text are escaped, so that a

@@ -10,9 +10,7 @@ export type Value = string | number | boolean | Address;
 
 /** An invalid value gives `expected`, which completes "VARIABLE must be …", or `text`, a full explanation. */
 export type ParseResult =
-  | { readonly value: Value }
-  | { readonly expected: string }
-  | { readonly text: string };
+  { readonly value: Value } | { readonly expected: string } | { readonly text: string };
 
 const BOOLS = new Map([
   ...['1', 't', 'T', 'TRUE', 'true', 'True'].map((text) => [text, true] as const),

@@ -4,15 +4,7 @@
  */
 
 export type RowType =
-  | 'string'
-  | 'path'
-  | 'bool'
-  | 'int'
-  | 'float'
-  | 'duration'
-  | 'enum'
-  | 'address'
-  | 'header-name';
+  'string' | 'path' | 'bool' | 'int' | 'float' | 'duration' | 'enum' | 'address' | 'header-name';
 
 export type RowGroup =
   | 'Server'

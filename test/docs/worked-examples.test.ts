@@ -72,7 +72,8 @@ test('a replica allows half of a limit without its peer, or all of it with the d
 test('with that setting, a request that ends on another replica keeps its slot', {
   tags: 'slow',
 }, async () => {
-  const limits = 'domain: shop\ndescriptors: [{ key: user, concurrent: { requests: 1, expires: 1h } }]';
+  const limits =
+    'domain: shop\ndescriptors: [{ key: user, concurrent: { requests: 1, expires: 1h } }]';
   await using fleet = await startFleet({ limits, replicas: PAIR, env: ALONE });
   const { a, b } = fleet;
   await fleet.server.kill();

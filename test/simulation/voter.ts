@@ -51,9 +51,7 @@ const SNAPSHOT_ENTRIES = 150;
 
 /** A voter that cannot grant leases names the leader, if known. */
 export type Reply =
-  | GrantedLease
-  | LeaseRejection
-  | { readonly kind: 'not-leader'; readonly to: NodeId | null };
+  GrantedLease | LeaseRejection | { readonly kind: 'not-leader'; readonly to: NodeId | null };
 
 export class Voter implements DiskOwner {
   readonly id: NodeId;

@@ -13,15 +13,7 @@ import { StorageError } from '../../src/quota/peers/storage/storage-error.ts';
 const SECTOR_BYTES = 512;
 
 export type Operation =
-  | 'list'
-  | 'read'
-  | 'create'
-  | 'write'
-  | 'sync'
-  | 'rename'
-  | 'remove'
-  | 'sync-directory'
-  | 'lock';
+  'list' | 'read' | 'create' | 'write' | 'sync' | 'rename' | 'remove' | 'sync-directory' | 'lock';
 
 /** The fault to inject into an operation, or null to let it succeed. */
 export type Fault = 'crash' | 'EIO' | 'ENOSPC' | 'EROFS' | null;

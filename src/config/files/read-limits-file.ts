@@ -33,8 +33,7 @@ const EMPTY_BUFFER: Buffer = Buffer.alloc(0);
 const HEAD_BYTES = 8192;
 
 export type DecodedText =
-  | { readonly text: string }
-  | { readonly latin1: string; readonly invalidByte: InvalidByte };
+  { readonly text: string } | { readonly latin1: string; readonly invalidByte: InvalidByte };
 
 /** The first byte that is not valid UTF-8. Line and column are 1-based. */
 export interface InvalidByte {

@@ -11,15 +11,7 @@ import type { LimitOptions } from '../../core/rules/limits-file.ts';
  * - `free`: any YAML
  */
 export type FieldKind =
-  | 'text'
-  | 'flag'
-  | 'number'
-  | 'word'
-  | 'list'
-  | 'strings'
-  | 'names'
-  | 'map'
-  | 'free';
+  'text' | 'flag' | 'number' | 'word' | 'list' | 'strings' | 'names' | 'map' | 'free';
 
 /**
  * The kind of map that contains a key. `rate_limits` is an entry of that list, and accepts every `rate_limit` key.

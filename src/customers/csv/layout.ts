@@ -35,14 +35,7 @@ export interface TableOptions {
 }
 
 type Field =
-  | 'descriptor'
-  | 'plan'
-  | 'limit'
-  | 'limits'
-  | 'unit'
-  | 'billing_day'
-  | 'blocked'
-  | 'dated_values';
+  'descriptor' | 'plan' | 'limit' | 'limits' | 'unit' | 'billing_day' | 'blocked' | 'dated_values';
 
 export interface Column {
   /** As written in the file. */

@@ -10,13 +10,7 @@
  * - `message`: the message is malformed.
  */
 export type PeerRejectionCause =
-  | 'handshake'
-  | 'certificate'
-  | 'name'
-  | 'identity'
-  | 'cluster'
-  | 'voters'
-  | 'message';
+  'handshake' | 'certificate' | 'name' | 'identity' | 'cluster' | 'voters' | 'message';
 
 /** A rejected connection, call or message. */
 export interface PeerRejection {
