@@ -136,7 +136,7 @@ function summarize({ rule, name, displayName, allows, cause }: RejectionRow): st
     customer_limit: `the customer's limit ${limit} (${allows})`,
     request_limit: `the request-supplied limit ${limit} (${allows})`,
     override: `an override of ${limit} (${allows})`,
-    block: `a block of the customer (at ${limit})`,
+    block: `a block of the client (at ${limit})`,
     lockout: `a lockout after exceeding ${limit} (${allows})`,
     closed: `an override that closed the domain (at ${limit})`,
     failure_mode: limit === '' ? 'LIMITS_FAILURE_MODE' : `the failure mode of ${limit} (${allows})`,

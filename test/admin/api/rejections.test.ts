@@ -103,7 +103,7 @@ test('names plans, blocks and shadow mode, and tells a blocked customer unless t
   expect([hidden.status, JSON.stringify(hidden).includes('blocked')]).toEqual([429, false]);
 
   expect((await readLead(replica, 'customer=acme')).slice(2)).toEqual([
-    '1 | a block of the customer (at yearly) | customer=acme',
+    '1 | a block of the client (at yearly) | customer=acme',
     "1 | the customer's limit yearly (2/year) | customer=acme",
     '2 | shadow mode only: the limit next (0/year) | next=1',
   ]);
