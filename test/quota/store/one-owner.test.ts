@@ -18,6 +18,7 @@ import {
   SITE,
 } from '../../simulation/tenants/check-tenants.ts';
 import { TenantFleet, type TenantFleetOptions } from '../../simulation/tenants/tenant-fleet.ts';
+import { Fleet } from '../ledger/support/fleet.ts';
 
 const PLACES = 10;
 const HOUR_END_MS = 180_000;
@@ -131,6 +132,22 @@ describe('a full ledger', () => {
     await sendEach(fleet, [rate]);
     expect([fleet.countAllowed('rate'), fleet.countInRedis(rate)]).toEqual([102, 0]);
   });
+});
+
+test('a leaving replica returns a backlog of shares without pauses or full responses', () => {
+  const fleet = new Fleet('lead', 'leaving');
+  for (const { key } of createTenants('tenant', 400, Unit.HOUR)) {
+    fleet.track(key, toLeasedQuota(LIMIT, Unit.HOUR), 'leaving');
+    fleet.spend('leaving', key, 1);
+  }
+  fleet.renew('leaving');
+  fleet.holder('leaving').leave();
+  fleet.renew('leaving');
+  for (let report = 2; report <= 4; report++) {
+    expect(fleet.holder('leaving').nextRequestAt).toBeLessThanOrEqual(fleet.now);
+    expect(fleet.exchange('leaving').response).toMatchObject({ isPartial: true, sequence: report });
+  }
+  for (const account of fleet.ledger.accounts.values()) expect(account).toMatchObject({ taken: 0 });
 });
 
 test('a ledger with room rotates no session', async () => {
