@@ -106,7 +106,9 @@ describe('the record of a request-supplied limit', () => {
 });
 
 test('override set reports its effect on a request-supplied limit', async () => {
-  const { allowed, weir } = await startReplica(LIMITS);
+  const { allowed, counters, weir } = await startReplica(LIMITS);
+  // The first lookup loads its modules, which on a busy machine takes longer than `override set` waits.
+  await counters('tenant=bob');
   const set = async (...args: string[]) =>
     (await weir('override', 'set', 'own', ...args, ...REASON)).join('\n');
   await allowed('tenant=bob~5/DAY', 1);
