@@ -11,6 +11,7 @@
  * missing for one edit therefore keeps its counts, and edits do not leak memory.
  */
 import type { RuleStats, RuleTally } from '../core/counting/rule-stats.ts';
+import { measureTextBytes } from '../core/kept-text.ts';
 import type { RuleSet } from '../core/rules/rule-set.ts';
 import { yieldToEventLoop } from '../runtime/pacer.ts';
 import { formatLabels, sanitizeStatName } from './stat-name.ts';
@@ -20,6 +21,11 @@ export const OTHER = 'other';
 
 /** The maximum length of a caller-supplied path or domain, in UTF-16 code units. Requests can carry megabytes. */
 const PATH_LENGTH_MAX = 1024;
+/** A path's bytes beyond this size come from a shared budget, so a full budget never affects a short path. */
+const SHORT_PATH_BYTES_MAX = 128;
+/** The budget grows if METRICS_SERIES_MAX is raised. With its name and labels, a path takes 3× its size. */
+const LONG_PATH_BUDGET_BYTES_MIN = 4_000_000;
+const LONG_PATH_BUDGET_BYTES_PER_SERIES = 40;
 
 export interface SeriesBounds {
   /** METRICS_SERIES_PER_DOMAIN_MAX. */
@@ -79,6 +85,7 @@ export class RuleStatsRegistry {
   /** The number of caller-supplied paths, per domain and in total. */
   readonly #callerPathsByDomain = new Map<string, number>();
   #callerPathCount = 0;
+  #longPathBytesLeft: number;
   readonly #notFound = new Map<string, number>();
   #lists = createLists();
   /** Incremented per rule set. */
@@ -94,6 +101,10 @@ export class RuleStatsRegistry {
 
   constructor(bounds: SeriesBounds) {
     this.#bounds = bounds;
+    this.#longPathBytesLeft = Math.max(
+      LONG_PATH_BUDGET_BYTES_MIN,
+      LONG_PATH_BUDGET_BYTES_PER_SERIES * bounds.seriesMax,
+    );
   }
 
   /**
@@ -179,6 +190,9 @@ export class RuleStatsRegistry {
     if (count >= this.#bounds.seriesPerDomainMax) {
       return this.#countOverflow(domain, 'series_per_domain');
     }
+    const excessBytes = Math.max(0, measureTextBytes(path) - SHORT_PATH_BYTES_MAX);
+    if (excessBytes > this.#longPathBytesLeft) return this.#countOverflow(domain, 'path_length');
+    this.#longPathBytesLeft -= excessBytes;
     this.#callerPathsByDomain.set(domain, count + 1);
     this.#callerPathCount += 1;
     return this.#addEntry({ domain, path, isCallerSupplied: true, isRequestLimit }).stats;

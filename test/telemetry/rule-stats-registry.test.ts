@@ -68,6 +68,23 @@ describe('the stats of a path', () => {
     ]);
   });
 
+  it.each([
+    [10_000, 2083],
+    [200_000, 4166],
+  ])(
+    'are shared by long paths above their total size (cap of %d paths)',
+    { tags: 'slow' },
+    (seriesMax, kept) => {
+      const registry = new RuleStatsRegistry({ ...BOUNDS, seriesPerDomainMax: 10_000, seriesMax });
+      for (let i = 0; i <= kept; i += 1)
+        registry.getCallerSuppliedStats('shop', `${i}€`.padEnd(1024, 'x'));
+      expect(registry.overflows.path_length).toBe(1);
+      for (let i = 0; i < 100; i += 1)
+        registry.getCallerSuppliedStats('shop', `${i}`.padEnd(128, 'x'));
+      expect(registry.overflows.path_length, 'short paths still fit').toBe(1);
+    },
+  );
+
   it('are shared by all overlong paths', () => {
     const registry = new RuleStatsRegistry(BOUNDS);
     const shared = registry.getCallerSuppliedStats('shop', 'x'.repeat(1025));

@@ -5,8 +5,10 @@
  * include rejected hits. So each decision is also added to usage counters (usage-counters.ts). The response does not
  * wait for them.
  */
+import { digestLongKey, measureTextBytes } from '../../core/kept-text.ts';
 import type { Descriptor } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs, MonotonicMs, WallMs } from '../../core/time.ts';
 import { type Check, isWorkDone } from '../../core/verdict/check.ts';
@@ -31,6 +33,8 @@ import { decodeTerms, type EncodedTerms, encodeTerms, listPartSuffixes } from '.
 
 /** The size at which a cache is emptied. Clients can create scopes if a rule accepts any entry key. */
 const CACHED_MAX = 4096;
+/** A client's scope is cached only up to this size. A period holds a copy for each kind of counter. */
+const CACHED_SCOPE_BYTES_MAX = 256;
 /** A customer's stored terms are read again after this time, which repairs them if another replica replaced them. */
 const VERIFIED_MS: DurationMs = 60_000;
 /** Limits the memory for verified terms to a few MB. Further customers need a read with every request. */
@@ -109,7 +113,7 @@ export class UsageRecorder {
       if (subtotal !== null) charges.push(period.createCharge(subtotal, suffix, hits * times));
       const terms = this.#getTerms(check);
       if (this.#verified.get(period)?.get(suffix) === terms.id) continue;
-      this.#markVerified(period, suffix, terms.id);
+      if (isScopeCacheable(check)) this.#markVerified(period, suffix, terms.id);
       const termsRead = period.createCharge('terms', suffix, 0);
       (recorded ??= []).push({ check, period, hits, terms, termsRead });
     }
@@ -169,8 +173,8 @@ export class UsageRecorder {
     this.#earlyRefunds.poll();
     const now = this.#options.wallNow();
     if (now >= this.#verifiedUntil) {
-      this.#verified.clear();
-      [this.#verifiedCount, this.#verifiedUntil] = [0, now + VERIFIED_MS];
+      this.#clearVerified();
+      this.#verifiedUntil = now + VERIFIED_MS;
     }
     this.#gaps.poll([...this.#periods.values()].flat());
   }
@@ -227,6 +231,11 @@ export class UsageRecorder {
     this.#verified.set(period, ids.set(suffix, id));
   }
 
+  #clearVerified(): void {
+    this.#verified.clear();
+    this.#verifiedCount = 0;
+  }
+
   #readTerms(recorded: readonly Recorded[]): void {
     const reads = recorded.map(({ termsRead }) => termsRead);
     chargeUsage(this.#options.store, reads, () => {
@@ -246,7 +255,7 @@ export class UsageRecorder {
       (value) => period.createCharge('terms', check.suffix, value),
       id,
     );
-    const textKey = `${id} ${termsRead.scope}`;
+    const textKey = digestLongKey(`${id} ${termsRead.scope}`);
     if (!this.#writtenTexts.has(textKey)) {
       if (this.#writtenTexts.size < CACHED_MAX) this.#writtenTexts.add(textKey);
       for (const [at, suffix] of listPartSuffixes(id).entries()) {
@@ -296,13 +305,26 @@ export class UsageRecorder {
     const periods = this.#periods.get(scope) ?? [];
     const cached = periods[keptPeriods];
     if (cached?.start === start) return cached;
-    if (this.#periods.size >= CACHED_MAX) this.#periods.clear();
-    this.#periods.set(scope, periods);
+    if (this.#periods.size >= CACHED_MAX) {
+      this.#periods.clear();
+      // The verified terms would keep the discarded periods alive.
+      this.#clearVerified();
+    }
+    if (isScopeCacheable(check)) this.#periods.set(scope, periods);
     const period = new UsagePeriod({ keyPrefix, scope, window, start, keptPeriods });
     periods[keptPeriods] = period;
     this.#gaps.checkNewPeriod(period, rule as Rule);
     return period;
   }
+}
+
+/**
+ * Only a cached period is flagged after an eviction. So every scope that `weir usage` can list must be cached, which
+ * excludes only those of wildcard keys.
+ */
+function isScopeCacheable({ rule, scope }: Check): boolean {
+  const node = rule?.position as RuleNode | undefined;
+  return node?.hasDynamicKey === false || measureTextBytes(scope) <= CACHED_SCOPE_BYTES_MAX;
 }
 
 /** Returns the total that the check adds to, its hits, and a second total that also gets them. Null means none. */

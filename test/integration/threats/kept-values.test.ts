@@ -25,6 +25,7 @@ import { PaymentMarkers } from '../../../src/limiter/inference/payment-markers.t
 import { TrafficRecorder } from '../../../src/limiter/traffic-recorder.ts';
 import { EarlyRefunds } from '../../../src/limiter/usage/early-refunds.ts';
 import { UsagePeriod } from '../../../src/limiter/usage/usage-counters.ts';
+import { UsageRecorder } from '../../../src/limiter/usage/usage-recorder.ts';
 import { RequestTrace } from '../../../src/protocol/handlers/request-trace.ts';
 import { createDroppedCostMonitor } from '../../../src/service/monitoring/dropped-cost-monitor.ts';
 import { createRequestLimitLog } from '../../../src/service/stores/request-limit-stores.ts';
@@ -33,6 +34,7 @@ import { buildDecisionAttributes } from '../../../src/telemetry/traces/span-attr
 import { Tracing } from '../../../src/telemetry/traces/tracing.ts';
 import { createGuard } from '../../counters/guarded/create-guard.ts';
 import { createWorld } from '../../limiter/world.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { compileDomain } from '../../support/rules.ts';
 import { parseTestSettings } from '../../support/settings.ts';
@@ -62,6 +64,21 @@ const HOLDERS: Readonly<Record<string, () => Keep | Promise<Keep>>> = {
     const { window } = HOURLY_LIMIT;
     const period = new UsagePeriod({ keyPrefix: '', scope: 'd', window, start: 0, keptPeriods: 1 });
     return (suffix) => refunds.add({ period, suffix, hits: 1, at: 0 });
+  },
+  'usage periods of wildcard keys': () => {
+    const usageRecorder = new UsageRecorder({
+      store: { charge: (groups, listener) => listener.onComplete(groups) },
+      keyPrefix: '',
+      wallNow: now,
+      wasStalledSince: () => false,
+    });
+    const limits = parseTestDescriptors(`
+domain: d
+descriptors:
+  - { key: 'any*', rate_limit: { unit: hour, requests_per_unit: 1, keep_periods: 1 } }
+`);
+    // Each request gets its own world, whose store would keep the key too.
+    return (key) => createWorld(limits, { usageRecorder }).ask(`any${key}=a`);
   },
   'a Redis queue that never empties': () => {
     const queue = new ChargeQueue();

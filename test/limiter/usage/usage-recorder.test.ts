@@ -18,6 +18,7 @@ const RULES = parseTestDescriptors(`
 domain: d
 descriptors:
   - { key: kept, rate_limit: { unit: hour, requests_per_unit: 2, keep_periods: 1 } }
+  - { key: 'any*', rate_limit: { unit: hour, requests_per_unit: 2, keep_periods: 1 } }
 `);
 /** The world's clock starts at 7200 s. */
 const WORLD_START_MS = 7_200_000;
@@ -84,6 +85,16 @@ test('writes the text of shared terms once between polls, and again if that writ
   expect(['a', 'b'].map(countWrites)).toEqual([1, 0]);
   usageRecorder.poll();
   expect(countWrites('c')).toBe(1);
+});
+
+test('records the usage of a wildcard key that is too long to cache', () => {
+  const { world, counts } = setUp();
+  const key = 'any'.padEnd(300, 'x');
+  for (let request = 0; request < 3; request++) world.ask(`${key}=a`);
+  expect(counts).toEqual({
+    [`usage,allowed,7200,h1:d,300:${key}=a`]: 2,
+    [`usage,rejected,7200,h1:d,300:${key}=a`]: 1,
+  });
 });
 
 test('flags the period in which a reload has added keep_periods', () => {
