@@ -106,7 +106,9 @@ export class JournalWriter {
     store.charge(nonceGroup === null ? groups : [...groups, nonceGroup], { onComplete });
   }
 
-  addUnrecorded({ name, expiresAt }: UsagePeriod, from: WallMs, hits: number): void {
+  addUnrecorded(period: UsagePeriod, from: WallMs, hits: number): void {
+    if (!period.fitsInto(this.#pending)) return;
+    const { name, expiresAt } = period;
     // A gap of unknown size has its own field, so that it cannot pass for part of a small one.
     const field = `unrecorded_hits ${name}${hits === 0 ? 'unknown' : ''}`;
     addRecord(this.#pending, field, [from, wallNow(), hits, expiresAt]);
@@ -147,7 +149,7 @@ export class JournalWriter {
       if (charge.degraded !== null && charge.isPayment) this.#awaitsReplay = true;
       if (isRetry || isRepeat || !(charge instanceof UsageCharge) || !SUMMED_KINDS.has(charge.kind))
         continue;
-      if (charge.hits === 0) continue;
+      if (charge.hits === 0 || !charge.period.fitsInto(this.#pending)) continue;
       const { name, start, end, expiresAt } = charge.period;
       addTotal(this.#pending, name, [start, end, charge.hits, expiresAt]);
     }

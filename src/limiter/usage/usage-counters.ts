@@ -157,7 +157,13 @@ export interface UsagePeriodOptions {
   readonly window: LimitWindow;
   readonly start: WallMs;
   readonly keptPeriods: number;
+  /** Whether a client chose the scope, through a rule with a wildcard in a key. `weir usage` cannot list such a rule. */
+  readonly isWildcard?: boolean;
 }
+
+/** With these maximums, a collection holds about 1 MB of names that clients chose. */
+const WILDCARD_PERIODS_MAX = 2048;
+const WILDCARD_NAME_LENGTH_MAX = 256;
 
 /** Creates the charges of one period, for all customers whose counters share a scope. */
 export class UsagePeriod {
@@ -181,6 +187,12 @@ export class UsagePeriod {
     this.#valueLimit = createLimit(createRetentionWindow(window, start, keptPeriods, 'value'));
     this.expiresAt = this.#totalLimit.window.findEnd(start);
     this.name = formatUsageScope(options.keyPrefix, 'allowed', start, options.scope);
+  }
+
+  /** Whether a collection that only serves to detect gaps in listings may keep this period. */
+  fitsInto({ size }: { readonly size: number }): boolean {
+    if (this.#options.isWildcard !== true) return true;
+    return size < WILDCARD_PERIODS_MAX && this.name.length <= WILDCARD_NAME_LENGTH_MAX;
   }
 
   get previous(): UsagePeriod {

@@ -67,7 +67,7 @@ export class UsageGaps {
   /** `hits` were omitted just now. Without them, the gap began with the period. */
   addUnrecorded(period: UsagePeriod, hits = 0): void {
     this.#options.onUnrecorded?.(period, hits > 0 ? this.#options.wallNow() : period.start, hits);
-    this.#unrecorded.add(period);
+    if (period.fitsInto(this.#unrecorded)) this.#unrecorded.add(period);
   }
 
   /**
@@ -76,6 +76,7 @@ export class UsageGaps {
    */
   checkFirstRequest(period: UsagePeriod, { suffix, before, degraded }: Check, hits: number): void {
     if (before === 0 || degraded !== null || this.#suspects.has(period)) return;
+    if (!period.fitsInto(this.#suspects)) return;
     const dueAt = this.#options.wallNow() + SETTLE_MS;
     this.#suspects.set(period, { suffix, count: before + hits, dueAt });
   }

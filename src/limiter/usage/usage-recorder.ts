@@ -311,7 +311,8 @@ export class UsageRecorder {
       this.#clearVerified();
     }
     if (isScopeCacheable(check)) this.#periods.set(scope, periods);
-    const period = new UsagePeriod({ keyPrefix, scope, window, start, keptPeriods });
+    const isWildcard = hasWildcardKey(check);
+    const period = new UsagePeriod({ keyPrefix, scope, window, start, keptPeriods, isWildcard });
     periods[keptPeriods] = period;
     this.#gaps.checkNewPeriod(period, rule as Rule);
     return period;
@@ -322,9 +323,12 @@ export class UsageRecorder {
  * Only a cached period is flagged after an eviction. So every scope that `weir usage` can list must be cached, which
  * excludes only those of wildcard keys.
  */
-function isScopeCacheable({ rule, scope }: Check): boolean {
-  const node = rule?.position as RuleNode | undefined;
-  return node?.hasDynamicKey === false || measureTextBytes(scope) <= CACHED_SCOPE_BYTES_MAX;
+function isScopeCacheable(check: Check): boolean {
+  return !hasWildcardKey(check) || measureTextBytes(check.scope) <= CACHED_SCOPE_BYTES_MAX;
+}
+
+function hasWildcardKey({ rule }: Check): boolean {
+  return (rule?.position as RuleNode | undefined)?.hasDynamicKey !== false;
 }
 
 /** Returns the total that the check adds to, its hits, and a second total that also gets them. Null means none. */

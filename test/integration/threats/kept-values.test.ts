@@ -21,6 +21,7 @@ import {
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { WindowTable } from '../../../src/counters/memory/window-table.ts';
 import { ChargeQueue, createEntry } from '../../../src/counters/redis/charge-queue.ts';
+import { JournalWriter } from '../../../src/customers/usage/journal-writer.ts';
 import { PaymentMarkers } from '../../../src/limiter/inference/payment-markers.ts';
 import { TrafficRecorder } from '../../../src/limiter/traffic-recorder.ts';
 import { EarlyRefunds } from '../../../src/limiter/usage/early-refunds.ts';
@@ -66,8 +67,16 @@ const HOLDERS: Readonly<Record<string, () => Keep | Promise<Keep>>> = {
     return (suffix) => refunds.add({ period, suffix, hits: 1, at: 0 });
   },
   'usage periods of wildcard keys': () => {
-    const usageRecorder = new UsageRecorder({
+    // As in an outage, the journal's totals are never reported.
+    const journal = new JournalWriter({
+      redis: parseTestSettings({ REDIS_URL: '127.0.0.1:1' }).redis!,
       store: { charge: (groups, listener) => listener.onComplete(groups) },
+      keyPrefix: '',
+      isReplaying: () => true,
+    });
+    onTestFinished(() => journal.close());
+    const usageRecorder = new UsageRecorder({
+      store: journal,
       keyPrefix: '',
       wallNow: now,
       wasStalledSince: () => false,
