@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Rule } from '../../../src/core/rules/rule.ts';
 import type { Check } from '../../../src/core/verdict/check.ts';
-import type { UsagePeriod } from '../../../src/limiter/usage/usage-counters.ts';
+import { UsagePeriod } from '../../../src/limiter/usage/usage-counters.ts';
 import { UsageGaps } from '../../../src/limiter/usage/usage-gaps.ts';
 import { decodeTerms, encodeTerms } from '../../../src/limiter/usage/usage-terms.ts';
 import { compileDomain, testRule } from '../../support/rules.ts';
@@ -185,7 +185,9 @@ describe('a gap', () => {
       gaps.onRulesLoaded({ version: 1, domains, brokenDomains: new Set() });
       [state.rule, state.now] = [domain.rules[1] as Rule, state.now + 1000];
     }
-    gaps.checkNewPeriod({ start } as UsagePeriod, state.rule);
+    const { window } = state.rule.limit;
+    const period = new UsagePeriod({ keyPrefix: '', scope: 'd', window, start, keptPeriods: 1 });
+    gaps.checkNewPeriod(period, state.rule);
     expect(state.isGap).toBe(isGap);
   });
 });
