@@ -75,8 +75,8 @@ async function sendWithFaults(fleet: TenantFleet, tenants: readonly TestCharge[]
 
 async function expectLimits(fleet: TenantFleet, tenants: readonly TestCharge[]): Promise<void> {
   await fleet.exhaust(tenants);
-  // Hits that a replica returns reach the others with their next renewal.
-  await fleet.advance(3000);
+  // A replica returns unspent hits once its demand has decayed, and the others see them with their next renewal.
+  await fleet.advance(12_000);
   await fleet.exhaust(tenants);
   for (const { key } of tenants) {
     const allowed = fleet.countAllowed(key);
