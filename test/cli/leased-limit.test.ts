@@ -48,7 +48,7 @@ descriptors:
     expect(weir(['check', 'DIR'], FILES)).toMatchObject({
       code: 0,
       printed: [
-        "DIR/a:4:88 descriptors[1].rate_limit.quota warning: 'k' has a counter for each value, but a replica can lease at most 1024 counters",
+        "DIR/a:4:88 descriptors[1].rate_limit.quota warning: 'k' has a counter for each value, but Weir leases only about 1000 counters",
         '1 file, 3 rules (2 leased): 0 errors, 1 warning',
       ],
     });

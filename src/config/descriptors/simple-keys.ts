@@ -1,6 +1,6 @@
 /** Reads `replaces` and `required_keys`, and formats the messages about `quota`. */
 
-import { SHARES_PER_SESSION_MAX } from '../../core/rules/leased/bounds.ts';
+import { PLACES_MAX } from '../../core/rules/leased/bounds.ts';
 import type { RequiredKey } from '../../core/rules/limits-file.ts';
 import { UNIT_NAMES, Unit } from '../../core/rules/unit.ts';
 import { isTreeMap, type TreeMap } from '../yaml/tree.ts';
@@ -57,5 +57,5 @@ export function formatLeasedCalendarError(unit: Unit): string {
 }
 
 export function formatLeasedPerValueWarning(descriptorName: string): string {
-  return `'${descriptorName}' has a counter for each value, but a replica can lease at most ${SHARES_PER_SESSION_MAX} counters`;
+  return `'${descriptorName}' has a counter for each value, but Weir leases only about ${PLACES_MAX} counters`;
 }

@@ -7,7 +7,7 @@ import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
 import { formatProblem } from '../../../src/config/problem.ts';
 import { compileDomain } from '../../../src/config/reload/compile-domain.ts';
 import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
-import { SHARES_PER_SESSION_MAX } from '../../../src/core/rules/leased/bounds.ts';
+import { PLACES_MAX } from '../../../src/core/rules/leased/bounds.ts';
 import type { DescriptorConfig } from '../../../src/core/rules/limits-file.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
@@ -137,7 +137,7 @@ descriptors:
 
 describe('a leased limit', () => {
   const perValueWarning = (name: string): string =>
-    `'${name}' has a counter for each value, but a replica can lease at most ${SHARES_PER_SESSION_MAX} counters`;
+    `'${name}' has a counter for each value, but Weir leases only about ${PLACES_MAX} counters`;
 
   test.each<[string, string | null]>([
     [`{key: k, value: v, ${LEASED}}`, null],
