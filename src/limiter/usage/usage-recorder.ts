@@ -113,7 +113,7 @@ export class UsageRecorder {
       if (subtotal !== null) charges.push(period.createCharge(subtotal, suffix, hits * times));
       const terms = this.#getTerms(check);
       if (this.#verified.get(period)?.get(suffix) === terms.id) continue;
-      if (isScopeCacheable(check)) this.#markVerified(period, suffix, terms.id);
+      this.#markVerified(period, check, terms.id);
       const termsRead = period.createCharge('terms', suffix, 0);
       (recorded ??= []).push({ check, period, hits, terms, termsRead });
     }
@@ -218,7 +218,9 @@ export class UsageRecorder {
   }
 
   /** Called before the read is sent, so that a burst of requests needs only one. A failure undoes the mark. */
-  #markVerified(period: UsagePeriod, suffix: string, id: number): void {
+  #markVerified(period: UsagePeriod, check: Check, id: number): void {
+    if (!isScopeCacheable(check)) return;
+    const { suffix } = check;
     const ids = this.#verified.get(period) ?? new Map<string, number>();
     if (!ids.has(suffix)) {
       if (
