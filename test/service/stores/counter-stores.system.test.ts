@@ -3,8 +3,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { NAME_BYTES_MAX } from '../../../src/core/rules/leased/bounds.ts';
 import type { CounterStore } from '../../../src/limiter/counter-store.ts';
-import { group, sendGroups } from '../../contract/charges.ts';
+import { group, sendGroups, type TestCharge } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
 import { startOneNodeCluster } from '../../support/redis/one-node-cluster.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
@@ -21,6 +22,7 @@ const STORES = await importStores();
 /** The stores that a charge passes through in each configuration, without the suffix `Store`. */
 const PATHS = Object.entries({
   memory: 'LeasedCounter MemoryCounter',
+  'leased overflow': 'LeasedCounter CarriedHits MemoryCounter',
   'single Redis': 'LeasedCounter GuardedCounter LockoutsLast CircuitBreaker Proxied RedisCounter',
   'Redis Cluster':
     'LeasedCounter GuardedCounter LockoutsLast CircuitBreaker RedisCluster CircuitBreaker RedisCounter',
@@ -61,6 +63,7 @@ function buildEnv(name: string): Record<string, string> {
   const [single = '', cluster = ''] = ports.map((port) => `127.0.0.1:${port}`);
   const envs: Record<string, Record<string, string>> = {
     memory: {},
+    'leased overflow': {},
     'single Redis': { REDIS_URL: single },
     'Redis Cluster': { REDIS_URL: cluster, REDIS_TYPE: 'CLUSTER' },
     'all options': {
@@ -77,7 +80,7 @@ function buildEnv(name: string): Record<string, string> {
 }
 
 /** Returns the stores that a charge passes through, in order. All of them are called synchronously. */
-function traceCharge(store: CounterStore): string[] {
+function traceCharge(store: CounterStore, traced: TestCharge): string[] {
   const passed: string[] = [];
   for (const { prototype, name } of STORES) {
     const { charge } = prototype;
@@ -86,7 +89,7 @@ function traceCharge(store: CounterStore): string[] {
       charge.apply(this, args);
     });
   }
-  void sendGroups(store, [group({ key: 'stores' })]);
+  void sendGroups(store, [group(traced)]);
   vi.restoreAllMocks();
   return passed;
 }
@@ -98,12 +101,15 @@ test('the paths name every store', () => {
 
 test.each(PATHS)('$name: a charge passes the stores as drawn', async ({ name, path }) => {
   expect(readDiagram()).toMatch(new RegExp(path.join('.*'), 's'));
-  const { store } = (await createStores(false, buildEnv(name))).stores;
+  const { store, leasing } = (await createStores(false, buildEnv(name))).stores;
   store.start().catch(() => {});
   // The connections may not be ready yet.
   await until(
     () => sendGroups(store, [group({ key: 'stores' })]),
     ([settled]) => settled?.failure === null,
   );
-  expect(traceCharge(store)).toEqual(path);
+  const isLeased = name === 'leased overflow';
+  if (isLeased) await leasing?.load();
+  const key = isLeased ? 'x'.repeat(NAME_BYTES_MAX + 1) : 'stores';
+  expect(traceCharge(store, { key, isLeased })).toEqual(path);
 });
