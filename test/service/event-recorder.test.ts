@@ -56,6 +56,16 @@ test('records nothing and opens no connection without EVENTS_STREAM', async () =
   expect(await page('weir_events')).toEqual([]);
 });
 
+test('EVENTS_MAXLEN trims the stream', async () => {
+  const { redis, recorder } = await setUp({ EVENTS_MAXLEN: '120' });
+  // Redis trims only whole nodes, so this makes the length exact.
+  await redis.config('SET', 'stream-node-max-entries', '1');
+  recorder.start();
+  for (let i = 0; i < 150; i++) recorder.audit({ name: 'service-started', details: {} });
+  await expect.poll(() => recorder.log.queues.audit.written).toBeGreaterThanOrEqual(150);
+  expect(await redis.xlen(STREAM)).toBe(120);
+});
+
 test('records loaded and rejected limits', async () => {
   const { redis, recorder, logger } = await setUp();
   recorder.start();

@@ -1,5 +1,5 @@
 /** Stores as the service composes them from its settings. They close after the test. */
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { NO_AUDIT } from '../../../src/core/events/event.ts';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
 import { createCounterStores } from '../../../src/service/stores/counter-stores.ts';
@@ -9,10 +9,20 @@ import { parseTestSettings } from '../../support/settings.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
 
+/** Resolves when every Redis is connected. */
 export async function startRedisStore(env: Environment, logger = createTestLogger().logger) {
   const store = createRedisStore(parseTestSettings(env), { logger, audit: NO_AUDIT });
   onTestFinished(() => store.close());
-  await store.guard.start();
+  // On a busy machine, connecting can take longer than startup waits. The store then keeps trying, as in the service.
+  await store.guard
+    .start()
+    .catch((error: unknown) =>
+      expect
+        .poll(() => store.backends.every((backend) => backend.store.isHealthy), {
+          message: String(error),
+        })
+        .toBe(true),
+    );
   return store;
 }
 

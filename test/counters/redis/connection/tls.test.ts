@@ -1,5 +1,4 @@
 /** Tests TLS against a real Redis and Sentinel, with the certificates in test/protocol/tls. */
-import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +13,7 @@ import { Child, until } from '../../../support/child.ts';
 import { freePort } from '../../../support/free-ports.ts';
 import { findRedisProgram } from '../../../support/programs.ts';
 import { connectRedis } from '../../../support/redis/redis-access.ts';
-import { type RedisServer, startRedis } from '../../../support/redis/redis-server.ts';
+import { buildTlsArgs, SKIPS_TLS_TESTS, startTlsRedis } from '../../../support/redis/tls-redis.ts';
 import { openStore } from '../fixture.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'weir-redis-tls-'));
@@ -32,44 +31,10 @@ const WITH_CLIENT: RedisTls = {
   keyPath: resolvePem('envoy.key'),
 };
 
-/** A build without TLS rejects the first option. Other builds exit on the second. */
-function hasTls(): boolean {
-  const { stdout, stderr } = spawnSync(findRedisProgram(), ['--tls-port', '0', '--port', 'x']);
-  return !`${stdout}${stderr}`.includes("'tls-port");
-}
-
-interface TlsServer extends AsyncDisposable {
-  readonly server: RedisServer;
-  readonly tlsPort: number;
-}
-
-/** `certificate` is the base name of the server's PEM files. */
-async function startTlsRedis(
-  certificate = 'server',
-  requiresClientCert = false,
-): Promise<TlsServer> {
-  const tlsPort = await freePort();
-  const clientAuth = ['--tls-auth-clients', requiresClientCert ? 'yes' : 'no'];
-  const server = await startRedis({ args: [...buildTlsArgs(tlsPort, certificate), ...clientAuth] });
-  return { server, tlsPort, [Symbol.asyncDispose]: async () => void (await server.kill()) };
-}
-
-function buildTlsArgs(port: number, certificate: string): string[] {
-  const settings = {
-    'tls-port': port,
-    'tls-ca-cert-file': resolvePem('ca'),
-    'tls-cert-file': resolvePem(certificate),
-    'tls-key-file': resolvePem(`${certificate}.key`),
-  };
-  return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
-}
-
 /** These stores would retry forever, so stop at the first error. */
 const REFUSED = { expectsError: true };
 
-// Without TLS support in the server, these tests are skipped locally and fail in CI.
-const skip = !hasTls() && process.env['CI'] !== 'true';
-describe('TLS to Redis', { skip }, () => {
+describe('TLS to Redis', { skip: SKIPS_TLS_TESTS }, () => {
   test('counts if the certificate is from the configured CA', async () => {
     await using redis = await startTlsRedis();
     await using opened = await openStore({ port: redis.tlsPort, tls: CA });
