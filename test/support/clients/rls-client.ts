@@ -42,12 +42,10 @@ export class RlsClient {
   readonly #client: Client;
   readonly #deadlineMs: number;
 
-  constructor(
-    port: number,
-    deadlineMs = 5_000,
-    tls: ChannelCredentials = credentials.createInsecure(),
-  ) {
-    this.#client = new Client(`127.0.0.1:${port}`, tls);
+  constructor(port: number, deadlineMs = 5_000, tls?: ChannelCredentials) {
+    // Node 26 refuses an IP address as the TLS server name.
+    const options = tls && { 'grpc.ssl_target_name_override': 'localhost' };
+    this.#client = new Client(`127.0.0.1:${port}`, tls ?? credentials.createInsecure(), options);
     this.#deadlineMs = deadlineMs;
   }
 
