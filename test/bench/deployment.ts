@@ -174,7 +174,9 @@ export class Deployment {
     resources.defer(() => rmSync(directory, { recursive: true }));
     const args = (port: number): string[] => buildServerArgs(port, directory);
     const node = await startRedisNode({ name: 'redis', args });
-    resources.defer(async () => void (await node.kill()));
+    resources.defer(async () => {
+      await node.kill();
+    });
     this.#redis = [node];
   }
 

@@ -124,7 +124,9 @@ async function startBare(): Promise<Started> {
   const port = await freePort();
   const child = new Child({ command: [process.execPath, '-e', BARE, `${port}`], env: {} });
   await child.ready(async () => (await fetch(`http://127.0.0.1:${port}`)).ok);
-  const stop = async (): Promise<void> => void (await child.stop('SIGKILL'));
+  const stop = async (): Promise<void> => {
+    await child.stop('SIGKILL');
+  };
   return { pid: child.pid, startMs: readCpuMs(child.pid), [Symbol.asyncDispose]: stop };
 }
 

@@ -78,7 +78,9 @@ async function startReplica(
   resources.defer(() => rmSync(directory, { recursive: true }));
   const args = (port: number): string[] => buildServerArgs(port, directory);
   const redis = await startRedisNode({ name: 'redis', args });
-  resources.defer(async () => void (await redis.kill()));
+  resources.defer(async () => {
+    await redis.kill();
+  });
   await storeWeek({ call: (command, rest) => redis.call(command, ...rest) }, calls.perSecond);
   const files = { 'limits.yaml': formatTypicalLimits() };
   const service = resources.use(await startProgram(program, { redisPort: redis.port, files }));

@@ -164,7 +164,9 @@ export class SimulatedDisk {
     operation: Operation,
     name: string,
     apply: () => void = () => undefined,
-    onCrash: () => void = () => void (this.#random(2) === 0 && apply()),
+    onCrash: () => void = () => {
+      if (this.#random(2) === 0) apply();
+    },
     onError: () => void = () => undefined,
   ): Promise<void> {
     this.#assertAlive(generation);

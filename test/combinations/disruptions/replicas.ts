@@ -51,7 +51,9 @@ export async function startWithWorkers(settings: Environment, clockPath: string)
       });
       return { status: response.statusCode ?? 0, body: await readText(response) };
     },
-    [Symbol.asyncDispose]: async () => void (await child.stop('SIGTERM')),
+    [Symbol.asyncDispose]: async () => {
+      await child.stop('SIGTERM');
+    },
   };
 }
 

@@ -24,6 +24,8 @@ test.each([
 ])('with $room MiB left, the parser thread gets a heap of $heap MiB', ({ room, heap }) => {
   const script = new URL('data:text/javascript,');
   const thread = startThread({ script, memoryBytesMax: room * MIB }) as Worker;
-  onTestFinished(async () => void (await thread.terminate()));
+  onTestFinished(async () => {
+    await thread.terminate();
+  });
   expect(thread.resourceLimits?.maxOldGenerationSizeMb).toBe(heap);
 });

@@ -25,7 +25,9 @@ async function start() {
   const clock = { now: Date.now() };
   const stores: RedisCustomerStore[] = [];
   // While one replica waits, the others poll.
-  const pause = async () => void (await Promise.all(stores.map((store) => store.shareImports())));
+  const pause = async () => {
+    await Promise.all(stores.map((store) => store.shareImports()));
+  };
   const open = (through: RedisCaller = caller) => {
     const store = createStore(through, { wallNow: () => clock.now, pause });
     stores.push(store);

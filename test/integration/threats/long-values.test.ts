@@ -158,7 +158,9 @@ async function measureLiveBytes({ service: { child } }: RunningSetup): Promise<n
 function startTail({ adminUrl }: RunningSetup): Child {
   const command = [process.execPath, CLI_SCRIPT, 'tail', '--server', new URL(adminUrl).host];
   const tail = new Child({ command, env: CLI_ENV });
-  onTestFinished(async () => void (await tail.stop('SIGKILL')));
+  onTestFinished(async () => {
+    await tail.stop('SIGKILL');
+  });
   return tail;
 }
 

@@ -246,7 +246,10 @@ async function createScene({
       stoppedPorts.add(ports[0] as number);
       return sendTo(admins.slice(0, 1), ['SHUTDOWN', 'NOSAVE']).catch(() => {});
     },
-    undo: (...command) => onTestFinished(async () => void (await sendTo(undoers, command))),
+    undo: (...command) =>
+      onTestFinished(async () => {
+        await sendTo(undoers, command);
+      }),
     listKeys: async () => (await sendTo(admins, ['KEYS', '*'])).flat() as string[],
   };
 }

@@ -35,7 +35,9 @@ async function startRestrictedRedis(type: ServiceType): Promise<number> {
       ...BLOCKED_COMMANDS[type].split(' ').flatMap((command) => ['--rename-command', command, '']),
     ],
   });
-  onTestFinished(async () => void (await server.kill()));
+  onTestFinished(async () => {
+    await server.kill();
+  });
   if (type === 'CLUSTER') {
     const admin = new Redis(server.port, { enableReadyCheck: false });
     await admin.call('CLUSTER', 'ADDSLOTSRANGE', 0, SLOTS - 1);

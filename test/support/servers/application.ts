@@ -15,7 +15,9 @@ export async function startApplication(
     command: [process.execPath, APPLICATION],
     env: { PORT: String(port) },
   });
-  const stop = async (): Promise<void> => void (await child.stop('SIGKILL'));
+  const stop = async (): Promise<void> => {
+    await child.stop('SIGKILL');
+  };
   if (resources === undefined) onTestFinished(stop);
   else resources.defer(stop);
   await child.ready(async () => (await fetch(`http://127.0.0.1:${port}`)).ok);

@@ -83,7 +83,9 @@ async function startSentinel(): Promise<RedisNode> {
       return [file, '--sentinel'];
     },
   });
-  onTestFinished(async () => void (await sentinel.kill()));
+  onTestFinished(async () => {
+    await sentinel.kill();
+  });
   return sentinel;
 }
 

@@ -66,7 +66,10 @@ export class LlmClient {
   async complete(tokens: number, mode: Mode = 'plain'): Promise<void> {
     const { completions } = this.#sdk.chat;
     const request = buildRequest('Hi.', tokens);
-    if (mode === 'plain') return void (await completions.create(request));
+    if (mode === 'plain') {
+      await completions.create(request);
+      return;
+    }
     const options = mode === 'stream' && { stream_options: { include_usage: true } };
     await readToEnd(await completions.create({ ...request, ...options, stream: true }));
   }
