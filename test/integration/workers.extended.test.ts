@@ -12,6 +12,7 @@ import { freePort } from '../support/free-ports.ts';
 import { Gate } from '../support/gate.ts';
 import { connectRedis } from '../support/redis/redis-access.ts';
 import { startRedis } from '../support/redis/redis-server.ts';
+import { StallWatch } from '../support/runner/stall-watch.ts';
 import { type Service, spawnService, startService } from '../support/service.ts';
 import { expectUnlessStalled } from '../support/timing.ts';
 
@@ -100,13 +101,14 @@ test('workers balance connections and aggregate metrics, even when one is killed
   for (const [index, client] of clients.entries()) {
     for (let call = 0; call <= index; call += 1) await client.call(REQUEST);
   }
+  await using stalls = new StallWatch();
   const startMs = performance.now();
   const firstScrape = await read();
   const scrapeMs = performance.now() - startMs;
   await expect.poll(read).toEqual(before.map((count) => count + 21));
   // A scrape fetches the workers' latest counts, but waits at most 2 s for them.
   const wasCurrent = firstScrape[0] === (await read())[0];
-  expectUnlessStalled(scrapeMs > 1900, () =>
+  expectUnlessStalled(scrapeMs > 1900 && stalls.wasStalled, () =>
     expect(wasCurrent, 'the first scrape was current').toBe(true),
   );
   const [hits] = (await read()) as [number];

@@ -1,8 +1,4 @@
 /** Separates the alerts that a busy machine can cause from those that are wrong on any machine. */
-import { expect } from 'vitest';
-import { expectTiming } from '../support/timing.ts';
-import type { Check } from './promtool.ts';
-import type { RealFleet } from './real-fleet.ts';
 
 /** Late responses, heartbeats and elections start these, directly or through a timeout. */
 const DELAY_ALERTS = [
@@ -22,8 +18,3 @@ const DELAY_PROBLEMS = ['cpu_throttled', 'replica_late', 'replica_missing', 'vot
 
 /** Label matchers for `ALERTS`. */
 export const UNRELATED_TO_DELAYS = `alertname!~"${DELAY_ALERTS.join('|')}",kind!~"${DELAY_PROBLEMS.join('|')}"`;
-
-export async function expectTimedChecks(fleet: RealFleet, checks: readonly Check[]): Promise<void> {
-  const complaints = await fleet.check(checks);
-  expectTiming(() => expect(complaints).toBe(''));
-}

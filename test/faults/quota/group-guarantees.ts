@@ -1,7 +1,7 @@
 /** Assertions for the guarantees of a quota group under any replica fault. */
 import { expect } from 'vitest';
 import { BURST_DIVISOR } from '../../../src/core/rules/leased/quota.ts';
-import { STALL_MS_MIN, type StallWatch } from '../../support/runner/stall-watch.ts';
+import type { StallWatch } from '../../support/runner/stall-watch.ts';
 import { expectUnlessStalled } from '../../support/timing.ts';
 import { computeMaxExcess } from './admitted.ts';
 import type { Fleet, Replica } from './fleet.ts';
@@ -53,8 +53,7 @@ export function expectNoDenial(answers: Iterable<FleetAnswer>, stalls: StallWatc
       !stalled.some(({ dueMs, answeredMs }) => ms >= dueMs && ms <= answeredMs + RENEWED_MS),
   );
   // A degraded call means that the leader was late, which a stalled disk can also cause.
-  const wasLate = all.some(({ dueMs, answeredMs }) => answeredMs - dueMs >= STALL_MS_MIN);
-  expectUnlessStalled(wasLate || stalls.wasStalled, () =>
+  expectUnlessStalled(stalls.wasStalled, () =>
     expect(unexplained.length, `degraded calls, such as ${JSON.stringify(unexplained[0])}`).toBe(0),
   );
   return degraded.length;

@@ -1,6 +1,7 @@
 /** Puts the real fleet behind Envoy, records it before and during an incident, and checks the alerts and panels. */
+import { expect } from 'vitest';
 import { PROBLEM_KINDS, type ProblemKind } from '../../../src/core/problem-kinds.ts';
-import { expectTimedChecks, UNRELATED_TO_DELAYS } from '../../monitoring/delay-alerts.ts';
+import { UNRELATED_TO_DELAYS } from '../../monitoring/delay-alerts.ts';
 import { type Check, everFired, queryPanel } from '../../monitoring/promtool.ts';
 import {
   type EnvoyOptions,
@@ -8,6 +9,7 @@ import {
   type RealFleet,
   startFleet,
 } from '../../monitoring/real-fleet.ts';
+import { expectTiming } from '../../support/timing.ts';
 import { EVENT_MS_MAX, until } from '../../support/waiting.ts';
 
 /** Sends one request for each of 40 clients, who are named in this header. */
@@ -67,7 +69,8 @@ export async function runIncident(envoyPath: string, incident: Incident): Promis
     ? [[end, queryPanel(panel[0], panel[2].replace(/=.*/, ''), panel[1], panel[3]), panel[2]]]
     : [];
   if (incident.isTimed !== true) return await fleet.check([...checks, ...shown]);
-  await expectTimedChecks(fleet, checks);
+  const complaints = await fleet.check(checks);
+  expectTiming(() => expect(complaints).toBe(''));
   const unexpected = `${UNRELATED_TO_DELAYS},alertname!~"${alerts.join('|')}"`;
   return await fleet.check([...shown, [end, everFired('alertname', unexpected)]]);
 }

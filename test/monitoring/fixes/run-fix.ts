@@ -1,8 +1,10 @@
 /** Causes an incident on the real fleet, follows the runbook, and records every phase for the alert rules. */
 import { expect } from 'vitest';
 import type { ProblemKind } from '../../../src/core/problem-kinds.ts';
+import { StallWatch } from '../../support/runner/stall-watch.ts';
+import { expectUnlessStalled } from '../../support/timing.ts';
 import { pause, until } from '../../support/waiting.ts';
-import { expectTimedChecks, UNRELATED_TO_DELAYS } from '../delay-alerts.ts';
+import { UNRELATED_TO_DELAYS } from '../delay-alerts.ts';
 import type { Check } from '../promtool.ts';
 import type { EnvoyOptions, FleetOptions } from '../real-fleet.ts';
 import type { FollowsAdvice } from './advice.ts';
@@ -100,7 +102,7 @@ function buildQuietChecks(fix: RealFix, pagedAt: number, end: number, selector =
 
 /**
  * Returns promtool's complaints, which are empty if the pages fire, end after the repair, and no other alert starts. With
- * `isTimed`, the absence of delays and of their alerts is a timing assertion instead.
+ * `isTimed`, errors and alerts about delays are asserted here instead, because a stall of the machine can cause them.
  */
 export async function runFix(
   envoyPath: string,
@@ -109,6 +111,7 @@ export async function runFix(
 ): Promise<string> {
   const { problems = [], meanwhile, endsWithinMinutes = ENDS_WITHIN_MINUTES } = fix;
   await using scene = await Scene.start(envoyPath, fix.fleet);
+  await using stalls = isTimed ? new StallWatch() : null;
   const { fleet } = scene;
   const traffic = () => (fix.traffic ? fix.traffic(scene) : scene.send());
   await fix.prepare?.(scene);
@@ -148,7 +151,9 @@ export async function runFix(
     ...buildQuietChecks(fix, pagedAt, end),
     [end, 'group by (slo) (weir_slo:errors:rate5m > 0)'],
   ];
-  if (!isTimed) return await fleet.check([...paged, ...recovered]);
-  await expectTimedChecks(fleet, recovered);
+  if (stalls === null) return await fleet.check([...paged, ...recovered]);
+  const { wasStalled } = stalls;
+  const complaints = await fleet.check(recovered);
+  expectUnlessStalled(wasStalled, () => expect(complaints).toBe(''));
   return await fleet.check([...paged, ...buildQuietChecks(fix, pagedAt, end, UNRELATED_TO_DELAYS)]);
 }

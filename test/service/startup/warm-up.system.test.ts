@@ -12,6 +12,7 @@ import { freePort } from '../../support/free-ports.ts';
 import { describeWithTwemproxy } from '../../support/programs.ts';
 import { Twemproxy } from '../../support/redis/redis-proxies.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { StallWatch } from '../../support/runner/stall-watch.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
 import { SERVICE_MAIN, spawnService, startService } from '../../support/service.ts';
 import { parseTestSettings } from '../../support/settings.ts';
@@ -230,13 +231,15 @@ describe('under a CPU limit', () => {
     using cgroup = new CgroupFiles('0::/', { 'cpu.max': '25000 100000' });
     const { port, countScriptCalls } = await startObservedRedis();
     await using service = await spawnService({ redisPort: port, env: cgroup.buildEnv() });
+    await using stalls = new StallWatch();
     await service.child.ready(async () => service.child.output.includes(LONGER));
     const { status } = await fetch(`http://127.0.0.1:${service.ports.http}/healthcheck`);
     expect(await service.stop()).toEqual({ code: 0, signal: null });
     const scriptCalls = await countScriptCalls();
     // If this process stalls, the warm-up can finish before the probe or the signal.
-    const wasLate = scriptCalls >= 1000 || service.child.output.includes('weir serves');
-    expectUnlessStalled(wasLate, () => expect(status).not.toBe(200));
-    expectTiming(() => expect(scriptCalls).toBeLessThan(1000));
+    expectUnlessStalled(stalls.wasStalled, () => {
+      expect(status).not.toBe(200);
+      expect(scriptCalls).toBeLessThan(1000);
+    });
   });
 });

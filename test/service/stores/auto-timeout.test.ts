@@ -6,8 +6,9 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import { group, sendGroups } from '../../contract/charges.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { StallWatch } from '../../support/runner/stall-watch.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
-import { expectTiming, expectUnlessStalled } from '../../support/timing.ts';
+import { expectUnlessStalled } from '../../support/timing.ts';
 import { ENDLESS_GRACE_MS, pause, until } from '../../support/waiting.ts';
 import { startRedisStore } from './test-stores.ts';
 
@@ -50,6 +51,7 @@ test('a short stall of a cluster fails only the calls with a close deadline', as
     .join();
   const { guard, send } = await startStore({ REDIS_TYPE: 'CLUSTER', REDIS_URL });
   await send(0, true);
+  await using stalls = new StallWatch();
   for (const node of fixture.nodes()) node.freeze();
   const startMs = performance.now();
   const patient = [send(10_000), send(0), send(0, true)];
@@ -57,8 +59,10 @@ test('a short stall of a cluster fails only the calls with a close deadline', as
   for (const node of fixture.nodes()) node.thaw();
   const reasons = (await Promise.all(patient)).map((charge) => charge?.degraded);
   // The nodes were frozen for only 50 ms.
-  const wasStalled = performance.now() - startMs > 0.8 * AUTO_TIMEOUT_MS_MAX;
-  expectUnlessStalled(wasStalled, () => expect(reasons).toEqual([null, null, null]));
+  const wasLate = performance.now() - startMs > 0.8 * AUTO_TIMEOUT_MS_MAX;
+  expectUnlessStalled(wasLate && stalls.wasStalled, () =>
+    expect(reasons).toEqual([null, null, null]),
+  );
   await guard.flush(ENDLESS_GRACE_MS);
   expect((await send(0, true))?.before).toBe(5);
 });
@@ -87,7 +91,8 @@ test('a cluster node that is always slower than the others is not a stall', asyn
   const nodes = fixture.nodes();
   const { guard } = await startStore({ REDIS_TYPE: 'CLUSTER', REDIS_URL: nodes[0]?.address ?? '' });
   const recordStall = vi.spyOn(guard.replay, 'recordStall');
-  for (const delayMs of [300, 200]) {
+  await using stalls = new StallWatch();
+  for (const delayMs of [500, 300]) {
     const groups = Array.from({ length: 30 }, (_, index) => ({
       ...group({ key: `k${index}` }),
       isBackground: true,
@@ -99,7 +104,9 @@ test('a cluster node that is always slower than the others is not a stall', asyn
     nodes[0]?.thaw();
     await sent;
   }
-  expectTiming(() => expect(recordStall.mock.calls.filter(([ms]) => ms > 150)).toEqual([]));
+  expectUnlessStalled(stalls.wasStalled, () =>
+    expect(recordStall.mock.calls.filter(([ms]) => ms > 250)).toEqual([]),
+  );
 });
 
 test('a flush gives up if Redis stays down', async () => {

@@ -5,7 +5,7 @@ import { pause } from '../waiting.ts';
 
 const PROBE_INTERVAL_MS = 100;
 /** Another process can fare worse than this one, so this is a tenth of the timeouts at stake. */
-export const STALL_MS_MIN = 100;
+const STALL_MS_MIN = 100;
 
 /** Detects stalls of the machine's CPU and disk, independently of the code under test. */
 export class StallWatch {
