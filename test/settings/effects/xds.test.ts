@@ -2,12 +2,13 @@
 import { once } from 'node:events';
 import { createServer } from 'node:tls';
 import { ServerCredentials } from '@grpc/grpc-js';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { createXdsFeed } from '../../../src/service/xds-source.ts';
 import type { Environment } from '../../../src/settings/read-settings.ts';
 import { ControlPlane, startControlPlane } from '../../config/xds/control-plane.ts';
 import { readPem, resolvePem } from '../../protocol/tls/pems.ts';
 import { freePort } from '../../support/free-ports.ts';
+import { stubNodeVersion } from '../../support/runner/node-version.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
@@ -48,28 +49,35 @@ test('XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES refuses a larger response', async () => {
   await expect.poll(readLog).toMatch(/larger than max \(\d+ vs\.? 50\)/);
 });
 
-test.each([
-  ['server', '', /connected to the xDS/],
-  ['envoy', '', /does not match certificate/],
-  ['server', '127.0.0.2', /does not match certificate/],
-  ['envoy', 'envoy.test', /connected to the xDS/],
-  ['server', 'envoy.test', /does not match certificate/],
-])('the %s certificate with CONFIG_GRPC_XDS_SERVER_TLS_SAN=%s logs %s', async (name, san, line) => {
-  using server = new ControlPlane();
-  const pair = { cert_chain: readPem(name), private_key: readPem(`${name}.key`) };
-  await server.listen(0, ServerCredentials.createSsl(null, [pair]));
-  const readLog = await startFeed(server.port, {
-    CONFIG_GRPC_XDS_SERVER_USE_TLS: 'true',
-    CONFIG_GRPC_XDS_SERVER_TLS_CACERT: resolvePem('ca'),
-    CONFIG_GRPC_XDS_SERVER_TLS_SAN: san,
-  });
-  await expect.poll(readLog).not.toBe('');
-  expect(readLog()).toMatch(line);
+describe.each([process.versions.node, '26.0.0'])('on Node %s', { tags: 'slow' }, (version) => {
+  test.each([
+    ['server', '', /connected to the xDS/],
+    ['envoy', '', /does not match certificate/],
+    ['server', '127.0.0.2', /does not match certificate/],
+    ['envoy', 'envoy.test', /connected to the xDS/],
+    ['server', 'envoy.test', /does not match certificate/],
+  ])(
+    'the %s certificate with CONFIG_GRPC_XDS_SERVER_TLS_SAN=%s logs %s',
+    async (name, san, line) => {
+      stubNodeVersion(version);
+      using server = new ControlPlane();
+      const pair = { cert_chain: readPem(name), private_key: readPem(`${name}.key`) };
+      await server.listen(0, ServerCredentials.createSsl(null, [pair]));
+      const readLog = await startFeed(server.port, {
+        CONFIG_GRPC_XDS_SERVER_USE_TLS: 'true',
+        CONFIG_GRPC_XDS_SERVER_TLS_CACERT: resolvePem('ca'),
+        CONFIG_GRPC_XDS_SERVER_TLS_SAN: san,
+      });
+      await expect.poll(readLog).not.toBe('');
+      expect(readLog()).toMatch(line);
+    },
+  );
 });
 
 test.each(['', 'dns:///', 'ipv4:'])(
   'the address in %s127.0.0.1 is not sent as SNI, which Node 26 refuses',
   async (scheme) => {
+    stubNodeVersion('26.0.0');
     const serverName = Promise.withResolvers<string>();
     await using server = createServer({
       SNICallback: (name, finish) => {
