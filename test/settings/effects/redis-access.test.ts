@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { join, relative } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { AUTO_TIMEOUT_MS_MAX } from '../../../src/core/call-timeout.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { Environment } from '../../../src/settings/read-settings.ts';
 import { createLimitsDirectory } from '../../config/support.ts';
@@ -93,10 +94,10 @@ describe.each([
   });
 
   test.each([{ TIMEOUT: '1m' }, { TIMEOUT: '1ms', IO_TIMEOUT: '1m' }])(
-    '%j waits for a distant server',
+    '%j waits longer than the default timeout',
     async (timeouts) => {
       await using server = await startRedis();
-      await using link = await DistantLink.start(server.port, 60);
+      await using link = await DistantLink.start(server.port, AUTO_TIMEOUT_MS_MAX + 100);
       await expectCounted(link.port, timeouts);
     },
   );
