@@ -1,5 +1,6 @@
 /** The settings that restrict the listeners, from the variable to the response. */
 import { once } from 'node:events';
+import { createConnection } from 'node:net';
 import { connect, type SecureVersion } from 'node:tls';
 import { expect, test } from 'vitest';
 import { readPem, resolvePem } from '../../protocol/tls/pems.ts';
@@ -61,4 +62,38 @@ test('GRPC_SERVER_TLS_MIN_VERSION=1.3 refuses TLS 1.2', async () => {
   };
   await shakeHands('TLSv1.3');
   await expect(shakeHands('TLSv1.2')).rejects.toThrow(/protocol version/);
+});
+
+test.each([
+  ['HOST', 'http'],
+  ['GRPC_HOST', 'grpc'],
+  ['DEBUG_HOST', 'debug'],
+] as const)('%s moves the %s port to another address', async (name, port) => {
+  await using service = await startInProcessService({ files, env: { [name]: '127.0.0.2' } });
+  const socket = createConnection(service.ports[port], '127.0.0.2');
+  await once(socket, 'connect').finally(() => socket.destroy());
+  expect(await isListening(service.ports[port])).toBe(false);
+});
+
+test.each([
+  'REQUEST_DOMAIN_BYTES_MAX',
+  'REQUEST_DESCRIPTORS_MAX',
+  'REQUEST_ENTRIES_MAX',
+  'REQUEST_KEY_BYTES_MAX',
+])('%s makes a larger request invalid', async (name) => {
+  await using service = await startInProcessService({ files, env: { [name]: '1' } });
+  using client = new RlsClient(service.ports.grpc);
+  const entries = [{ key: 'user' }, { key: 'path' }];
+  const request = { domain: 'shop', descriptors: [{ entries }, { entries }] };
+  expect(await client.shouldRateLimit(request)).toMatchObject({
+    error: { message: expect.stringContaining(`exceeds the maximum of 1 (${name})`) },
+  });
+});
+
+test('REQUEST_MESSAGE_BYTES_MAX rejects a larger request on both ports', async () => {
+  const env = { REQUEST_MESSAGE_BYTES_MAX: '10' };
+  await using service = await startInProcessService({ files, env });
+  using client = new RlsClient(service.ports.grpc);
+  expect(await client.decide(REQUEST)).toMatchObject({ overallCode: 'OVER_LIMIT' });
+  expect(await service.check('shop', { user: 'ann' })).toBe(413);
 });

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { expect, test } from 'vitest';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { startInProcessService } from '../../support/in-process-service.ts';
+import { startStatsd } from '../../support/servers/statsd-server.ts';
 
 const buildLimits = (domain: string): string => `domain: ${domain}
 descriptors: [{ key: user, detailed_metric: true, rate_limit: { unit: year, requests_per_unit: 9 } }]`;
@@ -81,4 +82,39 @@ test.each([
   await using service = await startInProcessService({ files, env });
   await service.check('shop', { user: 'ann' });
   await expect.poll(() => received).toContain(line);
+});
+
+test('the agent at STATSD_HOST receives the DD_* variables as tags', { tags: 'slow' }, async () => {
+  await using agent = createSocket('udp4');
+  await once(agent.bind(0, '127.0.0.2'), 'listening');
+  const message = once(agent, 'message');
+  const env = {
+    USE_PROMETHEUS: 'false',
+    USE_DOG_STATSD: 'true',
+    STATSD_HOST: '127.0.0.2',
+    STATSD_PORT: String(agent.address().port),
+    STATS_FLUSH_INTERVAL: '100ms',
+    DD_ENTITY_ID: 'pod',
+    DD_ENV: 'prod',
+    DD_SERVICE: 'edge',
+    DD_VERSION: '7',
+  };
+  await using _service = await startInProcessService({ files, env });
+  const [bytes] = await message;
+  expect(String(bytes)).toContain('|#dd.internal.entity_id:pod,env:prod,service:edge,version:7');
+});
+
+test('STATS_FLUSH_INTERVAL decides how often a gauge is sent', { tags: 'slow' }, async () => {
+  await using statsd = await startStatsd();
+  const env = {
+    USE_PROMETHEUS: 'false',
+    USE_STATSD: 'true',
+    STATSD_HOST: '127.0.0.1',
+    STATSD_PORT: String(statsd.port),
+    STATS_FLUSH_INTERVAL: '100ms',
+  };
+  await using _service = await startInProcessService({ files, env });
+  const countFlushes = () => statsd.lines.filter((line) => line.includes('num_values')).length;
+  // With the default interval, 3 flushes take 30 s.
+  await expect.poll(countFlushes, { timeout: 15_000 }).toBeGreaterThanOrEqual(3);
 });
