@@ -64,7 +64,6 @@ export function createConnectRoutes(
   logRefusal: TokenRefusalLog,
 ): Routes {
   // Node loads its fetch classes on first use, which takes 30 ms. Load them now, so that no request is delayed.
-  // oxlint-disable-next-line no-new -- only the side effect is needed
   new Headers();
   const router = createConnectRouter({
     grpc: false,

@@ -13,16 +13,13 @@ import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
 export async function startRedisStore(env: Environment, logger = createTestLogger().logger) {
   const store = createRedisStore(parseTestSettings(env), { logger, audit: NO_AUDIT });
   onTestFinished(() => store.close());
-  // On a busy machine, connecting can take longer than startup waits. The store then keeps trying, as in the service.
-  await store.guard
-    .start()
-    .catch((error: unknown) =>
-      expect
-        .poll(() => store.backends.every((backend) => backend.store.isHealthy), {
-          message: String(error),
-        })
-        .toBe(true),
-    );
+  try {
+    await store.guard.start();
+  } catch (error) {
+    // On a busy machine, connecting can take longer than startup waits. The store keeps trying, as in the service.
+    const isConnected = () => store.backends.every((backend) => backend.store.isHealthy);
+    await expect.poll(isConnected, { message: String(error) }).toBe(true);
+  }
   return store;
 }
 

@@ -40,7 +40,7 @@ test('GRPC_CONNECTIONS_MAX closes a connection above the maximum', async () => {
   const service = await start({ GRPC_CONNECTIONS_MAX: '1' });
   await openSession(service.ports.grpc);
   // The age of the first connection decides which of the two is closed.
-  using _second = await H2Client.open(service.ports.grpc).catch(() => null);
+  using _ = await H2Client.open(service.ports.grpc).catch(() => null);
   await expect.poll(() => service.metric('weir_grpc_connections')).toBe(1);
 });
 

@@ -99,7 +99,7 @@ test('the agent at STATSD_HOST receives the DD_* variables as tags', { tags: 'sl
     DD_SERVICE: 'edge',
     DD_VERSION: '7',
   };
-  await using _service = await startInProcessService({ files, env });
+  await using _ = await startInProcessService({ files, env });
   const [bytes] = await message;
   expect(String(bytes)).toContain('|#dd.internal.entity_id:pod,env:prod,service:edge,version:7');
 });
@@ -113,7 +113,7 @@ test('STATS_FLUSH_INTERVAL decides how often a gauge is sent', { tags: 'slow' },
     STATSD_PORT: String(statsd.port),
     STATS_FLUSH_INTERVAL: '100ms',
   };
-  await using _service = await startInProcessService({ files, env });
+  await using _ = await startInProcessService({ files, env });
   const countFlushes = () => statsd.lines.filter((line) => line.includes('num_values')).length;
   // With the default interval, 3 flushes take 30 s.
   await expect.poll(countFlushes, { timeout: 15_000 }).toBeGreaterThanOrEqual(3);

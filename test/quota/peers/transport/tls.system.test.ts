@@ -60,7 +60,6 @@ describe('TLS between voters', () => {
     const server = createServer(VALID_TLS, (socket) => socket.destroy());
     onTestFinished(() => void server.close());
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    // oxlint-disable-next-line no-new -- a link connects by itself
     new TestLink((server.address() as AddressInfo).port, { tls: VALID_TLS });
     const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
     expect(isIP(String(socket.servername))).toBe(0);
