@@ -1,6 +1,7 @@
 /**
  * Lets a grpc-js client verify a server by its IP address. grpc-js always sends the expected name as SNI, where newer
- * versions of Node refuse an IP address. There, an address travels as a name, which is decoded to check the certificate.
+ * versions of Node refuse an IP address. On those versions, Weir encodes the address as a host name, and decodes it to
+ * check the certificate.
  */
 import { isIP } from 'node:net';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
