@@ -89,6 +89,7 @@ const WEIR_0_9 = '707ee2ea811efe86502b7fcd93e32bf6581afd88';
 const WEIR_0_10 = 'f5eee5cf1ece584e5e73f272099efe590c20b8ee';
 const WEIR_0_11 = 'fe3eee4cf1b91a6ecb8a5dbc48d4ec552d91c5a2';
 const WEIR_0_12 = 'a5af4feac019ab104d6740fea97e619c75b2416b';
+const WEIR_0_13 = '25117faf9f6cb3bd21d9ecc27a923d606333256c';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -233,7 +234,8 @@ const PROGRAMS = {
   weir09: defineReleaseProgram('Weir 0.9.0', WEIR_0_9),
   weir010: defineReleaseProgram('Weir 0.10.0', WEIR_0_10),
   weir011: defineReleaseProgram('Weir 0.11.0', WEIR_0_11),
-  weir012: defineReleaseProgram('Weir 0.12.0', WEIR_0_12, { isBundled: true }),
+  weir012: defineReleaseProgram('Weir 0.12.0', WEIR_0_12),
+  weir013: defineReleaseProgram('Weir 0.13.0', WEIR_0_13, { isBundled: true }),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
@@ -252,6 +254,7 @@ const OLDER_RELEASES = [
   'weir09',
   'weir010',
   'weir011',
+  'weir012',
 ];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
   (program) => !OLDER_RELEASES.includes(program) && program !== 'promtool3',
@@ -261,7 +264,7 @@ const GROUPS = {
   quick: ['redis'],
   test: UNIT_PROGRAMS,
   seeds: [...UNIT_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir012'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir013'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -270,17 +273,17 @@ const GROUPS = {
     'valkey',
     'toxiproxy',
     'flood',
-    'weir012',
+    'weir013',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
-  gateway: ['redis', 'envoy', 'weir012'],
+  gateway: ['redis', 'envoy', 'weir013'],
   oldestEnvoy: ['redis', 'envoy136', 'chromium'],
   kubernetes: ['redis'],
   prometheus3: ['redis', 'prometheus', 'promtool3'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir012'],
+  bench: ['redis', 'envoy', 'flood', 'weir013'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

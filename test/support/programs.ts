@@ -59,6 +59,7 @@ const NAMES = {
   weir010: 'Weir 0.10.0',
   weir011: 'Weir 0.11.0',
   weir012: 'Weir 0.12.0',
+  weir013: 'Weir 0.13.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -164,6 +165,7 @@ const RELEASES = {
   '0.10.0': 'weir010',
   '0.11.0': 'weir011',
   '0.12.0': 'weir012',
+  '0.13.0': 'weir013',
 } as const;
 export type Release = keyof typeof RELEASES;
 
