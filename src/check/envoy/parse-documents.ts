@@ -13,6 +13,7 @@ export function parseDocuments(text: string, locate: Locate): Value[] {
   const documents = /^\s*[[{]/.test(text) ? parseJson(text, locate) : null;
   if (documents !== null) return documents;
   if (text.length > YAML_MIB_MAX * 2 ** 20) {
+    rejectTextAboveJson(text, locate);
     const message = `the file is not valid JSON, and YAML is limited to ${YAML_MIB_MAX} MiB: pass a complete dump as JSON`;
     throw new InputError(locate(0), message);
   }
@@ -25,8 +26,20 @@ export function parseDocuments(text: string, locate: Locate): Value[] {
   } as const;
   const stream = parseYamlStream(text, options);
   if (Array.isArray(stream)) return stream.map(({ contents }) => converter.convert(contents, 0));
+  rejectTextAboveJson(text, locate);
   const message = `invalid YAML or JSON (${stream.cause}): correct the syntax, or render the file if it is a template`;
   throw new InputError(locate(stream.offset), message);
+}
+
+/** Call it only for text that cannot be parsed, because valid YAML can also end with JSON. */
+function rejectTextAboveJson(text: string, locate: Locate): void {
+  const start = text.search(/^(?:\[\s*)?\{\s*"/m);
+  if (start <= 0 || /^\s*\{|^---|\{\{/m.test(text.slice(0, start))) return;
+  if (parseJson(text.slice(start), (offset) => locate(start + offset)) === null) return;
+  throw new InputError(
+    locate(0),
+    'invalid YAML or JSON (other text precedes the JSON, such as a message from the command that wrote it): remove that text',
+  );
 }
 
 /** Returns the offset of every object, and the end of every document. */

@@ -140,6 +140,10 @@ const replacing = (...paths: string[]): Variant => ({
   host: typedList(USER),
   routes: [...paths.map((path) => at(path, typedList())), {}],
 });
+const repricing = (hits_addend: object, more: object = {}): Variant => ({
+  host: typedList(USER),
+  routes: [at('/a', typedList({ ...USER, hits_addend, ...more })), {}],
+});
 const NO_ROUTE = ['^never-sent: .*only routes to a cluster', '^unreached'];
 const TWO_LISTS = at('/a', { ...plainList(USER), ...typedList(matching([A])) });
 const REDIRECT = at('/a', { route: undefined });
@@ -169,6 +173,7 @@ testRows('items', [
   ['a replaced list', replacing('/a'), "^evasion: this route replaces .* 'user=.*the item$"],
   ['a list that two routes replace', replacing('/a', '/b'), 'item .first of 2 places'],
   ['a replaced list that is repeated', { host: typedList(USER), ...sending(USER) }],
+  ['a replaced list with another cost', repricing({ number: 5 })],
   ['a pair and its negation', sending(both(matching([A, B]), NEGATED), USER), FORBIDDEN],
   ['two negations', requiringHeader(A, matching([NOT_A], false))],
   ['two forbidden values', sending(matching([NOT_A, is(':method', { exact: 'a' }, INVERT)]))],
@@ -184,6 +189,16 @@ testRows('items', [
   ['different limits', sending(USER, { ...USER, limit: {} }, { ...TENANT, limit: {} })],
   ['different matchers', sending(matching([A]), matching([B]))],
 ]);
+
+test.each([
+  ['a zero-hit check', repricing({ number: 0 })],
+  ['a reported cost', repricing({ number: 5 }, AFTER)],
+  ['a refund', repricing({ number: 5, is_negative_hits: true })],
+  ['a cost from the request', repricing({ format: '%REQ(x-cost)%' })],
+  ['a limit from the request', repricing({ number: 5 }, { limit: {} })],
+])('%s does not stand in for a replaced item', (_, variant) => {
+  expect(run(variant).notes).toContainEqual(support.mentioning('this route replaces the list'));
+});
 
 const MONTHLY = { rate_limit: { unit: 'month', starts_on: 'day', requests_per_unit: 3 } };
 const UNLIMITED = { rate_limit: { unlimited: true } };
@@ -209,7 +224,14 @@ const releasing = (own: object): Variant => ({ ...SLOTS, ...sending(TENANT, own)
 const GET_BY_TEAM = sending(item(header('team'), readHeader(':method')));
 const NOT_GET = { ...cases.GET, invert_match: true };
 
+const twice = (own: object, ...rules: object[]): Variant => limiting(sending(own, own), ...rules);
+const EXEMPT = rule('user', UNLIMITED);
+
 testRows('rules', [
+  ['a repeated exemption', twice(USER, EXEMPT)],
+  ['a repeated descriptor without a limit', twice(USER, { key: 'user', value: 'ann' })],
+  ['a repeat that can match a limit', twice(USER, EXEMPT, ANN), '^counted-twice'],
+  ['a repeat that supplies a limit', twice({ ...USER, limit: {} }, EXEMPT), '^counted-twice'],
   ['an optional entry', limiting(sending(item(OPTIONAL, header('user'))), rule('user'), TEAM)],
   ['a start day', limiting(sending(both(USER, item(header('day')))), rule('user', MONTHLY))],
   ['wildcard keys', limiting({}, rule('us*'), rule('user_a*'), rule('users*')), "sends 'users"],

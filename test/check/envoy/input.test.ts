@@ -217,6 +217,26 @@ test.each([
   expect(JSON.stringify(report)).not.toContain('SECRET');
 });
 
+const DEFAULTED = 'Defaulted container "SECRET" out of: envoy, sidecar\n';
+const DUMP = JSON.stringify(bootstrap, null, 1);
+test.each([
+  ['a dump', DEFAULTED + DUMP],
+  ['a dump on one line', DEFAULTED + JSON.stringify(bootstrap)],
+  ['a dump with CRLF', (DEFAULTED + DUMP).replaceAll('\n', '\r\n')],
+  ['a list, after a shell prompt', `[ann@SECRET ~]$ istioctl\n[\n${DUMP}]`],
+  ['a dump that is too large for YAML', `${DEFAULTED}{"a": "${'a'.repeat(2 ** 24)}"}`],
+])('points at the text above %s', (_, text) => {
+  const report = analyze(LIMITS, text);
+  expectFindings(report, ['^unreadable: .*other text precedes the JSON']);
+  expect(report.problems).toMatchObject([{ line: 1 }]);
+  expect(JSON.stringify(report)).not.toContain('SECRET');
+});
+
+test.each([DEFAULTED + DUMP.slice(0, -9), `{{- $a := 1 }}\n${DUMP}`])(
+  'does not blame the first line of a truncated dump or a template (%#)',
+  (text) => expectFindings(analyze(LIMITS, text), ['^unreadable: .*if it is a template']),
+);
+
 test.each([
   ['Markdown fence', `\`\`\`yaml\n${stringify(bootstrap)}\`\`\`\n`],
   ['Unicode space', stringify(bootstrap).replace('name: http', 'name:\u00a0http')],
