@@ -77,6 +77,14 @@ describeWithMovedClock('dated values', (faketime) => {
     return { ...(await startSeller(options, limits)), moveTo, server, options };
   }
 
+  test('a value that is brought forward is reported with its own end', async () => {
+    const shop = await start();
+    await shop.set(`--limit tokens=500 --from ${day('02-25')} --until ${END}`);
+    expect(await shop.set(`--limit tokens=500 --until ${END}`)).toContain(
+      `tokens: 500/month instead of 100/month until ${END}`,
+    );
+  });
+
   test.each(['one Redis', 'a cluster', 'an outage'])(
     'cross the end of a period on two replicas, with %s',
     async (kind) => {
