@@ -5,6 +5,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { EnvoyReport } from '../../check/envoy/check-envoy.ts';
+import { findMisspelledReplaces } from '../../check/limits/misspelled-replaces.ts';
 import { runTests, type TestResults } from '../../check/limits/run-tests.ts';
 import { CheckedLimits } from '../../config/check-limits.ts';
 import { CALENDAR_SETTINGS } from '../../config/descriptors/simple-keys.ts';
@@ -22,6 +23,7 @@ import {
   sortByPosition,
 } from '../../config/problem.ts';
 import { DIRECTORY_BYTES_MAX } from '../../config/size-limits.ts';
+import { listLimits } from '../../core/rules/limits-file.ts';
 import type { Unit } from '../../core/rules/unit.ts';
 import { Calendar } from '../../core/rules/window.ts';
 import { type Environment, readSettings } from '../../settings/read-settings.ts';
@@ -253,12 +255,11 @@ function checkLimits(
   }
   const testRun = tests === undefined ? null : runTestFiles(tests, checked, input);
   problems.push(...(testRun?.problems ?? []));
-  const limits = checked.outcomes
+  const valid = checked.outcomes
     .filter(({ isValid, domains }) => isValid && domains.length > 0)
-    .flatMap(({ file }) => checked.parse(file).config?.descriptors ?? [])
-    .flatMap(({ limit, additionalLimits = [] }) =>
-      limit === null ? [] : [limit, ...additionalLimits],
-    );
+    .map(({ file }) => checked.parse(file));
+  problems.push(...findMisspelledReplaces(valid));
+  const limits = valid.flatMap(({ config }) => config?.descriptors ?? []).flatMap(listLimits);
   const leasedCount = limits.filter(({ isLeased }) => isLeased).length;
   return {
     contents,

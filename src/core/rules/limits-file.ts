@@ -132,6 +132,10 @@ export interface DescriptorConfig extends InheritedSettings {
   readonly onLimit?: OnLimit;
 }
 
+export function listLimits({ limit, additionalLimits = [] }: DescriptorConfig): LimitConfig[] {
+  return limit === null ? [] : [limit, ...additionalLimits];
+}
+
 /** A key that every request of the domain must have in one of its descriptors. */
 export interface RequiredKey {
   readonly key: string;
