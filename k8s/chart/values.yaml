@@ -1,4 +1,5 @@
 # This file lists every chart value. An unknown name fails the installation (see values.schema.json).
+# The chart also accepts and ignores `enabled`, for a parent chart's `condition: weir.enabled`.
 
 image:
   registry: ""             # Prepended to the repository, with a slash.
@@ -115,6 +116,13 @@ networkPolicy:
 # resolves it every 5 s.
 drainDelaySeconds: 40
 connectionAge: 5m          # Recycles Envoy's connections at this interval, so that new replicas receive traffic.
+
+# The securityContext of every pod. Unless set here, runAsNonRoot is true and seccompProfile is RuntimeDefault.
+# To let the cluster assign the IDs, set each of the three to "".
+podSecurityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
 
 podLabels: {}
 podAnnotations: {}         # Unless set here, traffic.sidecar.istio.io/excludeInboundPorts is 9090, the metrics port.

@@ -5,7 +5,8 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
+import packageJson from '../../package.json' with { type: 'json' };
 import { ensureBaseImage } from '../../scripts/image/base-image.ts';
 import { buildImage } from '../../scripts/image/build-image.ts';
 import { Podman } from '../../scripts/image/podman.ts';
@@ -13,13 +14,15 @@ import { loadCrd } from '../shipped/gateway-schemas.ts';
 import { HELM, installKubernetesTools, KUBECTL } from '../shipped/kubernetes-tools.ts';
 import { buildProgramImage } from '../shipped/program-image.ts';
 import { findRedisProgram } from '../support/programs.ts';
-import type { Manifest } from './cluster.ts';
+import type { ClusterOptions, Manifest } from './cluster.ts';
 import { installKubernetesPrograms } from './programs.ts';
 import { runScenario } from './run-scenario.ts';
 import { CALLS_PER_SECOND } from './traffic.ts';
 
 const HOME = fileURLToPath(new URL('../../.cache/kubernetes', import.meta.url));
 const SCENARIO = fileURLToPath(new URL('./scenario.ts', import.meta.url));
+const INSTALLATION = fileURLToPath(new URL('./installation.ts', import.meta.url));
+const GUIDE_IMAGE = `registry.example/weir:${packageJson.version}`;
 /** The first run builds Kubernetes. */
 const TEST_MS_MAX = 90 * 60_000;
 const PAUSE = 'localhost/pause:1';
@@ -28,13 +31,14 @@ const SCENARIO_MS_MAX = 20 * 60_000;
 async function buildImageArchive(podman: Podman): Promise<string> {
   const base = await ensureBaseImage(podman);
   await buildImage(podman, base, 'localhost/weir:latest');
+  await podman.run('tag', 'localhost/weir:latest', GUIDE_IMAGE);
   const redis = { program: findRedisProgram(), command: ['redis-server'] };
   await buildProgramImage(podman, base, 'redis:7', redis);
   const pause = { program: '/usr/bin/sleep', command: ['sleep', 'infinity'] };
   await buildProgramImage(podman, base, 'pause:1', pause);
   const archive = join(HOME, 'images.tar');
   rmSync(archive, { force: true });
-  const images = ['localhost/weir:latest', 'localhost/redis:7', PAUSE];
+  const images = ['localhost/weir:latest', GUIDE_IMAGE, 'localhost/redis:7', PAUSE];
   const flags = ['--quiet', '--multi-image-archive', `--output=${archive}`];
   await podman.run('save', ...flags, ...images);
   return archive;
@@ -50,18 +54,39 @@ function saveMonitoringCrds(): string {
   return path;
 }
 
+let options: ClusterOptions;
+
+beforeAll(async () => {
+  mkdirSync(HOME, { recursive: true });
+  await installKubernetesTools();
+  options = {
+    programs: await installKubernetesPrograms(),
+    kubectl: KUBECTL,
+    images: await buildImageArchive(new Podman()),
+    pauseImage: PAUSE,
+    state: join(HOME, 'state'),
+  };
+}, TEST_MS_MAX);
+
+test(
+  'installs as the guide says, and upgrades to a Flux version and an arbitrary user',
+  async () => {
+    const { installed, upgraded, user, snapshotOwners } = await runScenario(
+      INSTALLATION,
+      [options, HELM],
+      SCENARIO_MS_MAX,
+    );
+    expect(installed).toMatch(/Phase: +Succeeded/);
+    expect(upgraded).toMatch(/Phase: +Succeeded/);
+    expect(user).toBe(1_000_680_000);
+    expect(new Set(snapshotOwners)).toEqual(new Set([user]));
+  },
+  TEST_MS_MAX,
+);
+
 test(
   'monitors every replica, and loses no call while replicas are replaced',
   async () => {
-    mkdirSync(HOME, { recursive: true });
-    await installKubernetesTools();
-    const options = {
-      programs: await installKubernetesPrograms(),
-      kubectl: KUBECTL,
-      images: await buildImageArchive(new Podman()),
-      pauseImage: PAUSE,
-      state: join(HOME, 'state'),
-    };
     const argument = [options, HELM, saveMonitoringCrds()];
     const { monitored, codes, steps, denied } = await runScenario(
       SCENARIO,

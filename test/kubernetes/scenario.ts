@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { H2Client } from '../support/clients/h2-client.ts';
 import { Cluster, type ClusterOptions, type Manifest, until } from './cluster.ts';
 import { isReady } from './dns.ts';
+import { buildRedis } from './redis.ts';
 import { type Count, Traffic } from './traffic.ts';
 
 const CHART = fileURLToPath(new URL('../../k8s/chart', import.meta.url));
@@ -37,30 +38,6 @@ const VALUES = {
 
 /** This user can log in, but cannot use Weir's keys. */
 const DENIED_USER = ['--user', 'denied', 'on', '>made-up', '~other:*', '+@all'];
-const labels = { app: 'redis' };
-const REDIS = [
-  {
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'redis', labels },
-    spec: {
-      containers: [
-        {
-          name: 'redis',
-          image: 'localhost/redis:7',
-          imagePullPolicy: 'Never',
-          command: ['redis-server', '--save', '', '--protected-mode', 'no', ...DENIED_USER],
-        },
-      ],
-    },
-  },
-  {
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata: { name: 'redis' },
-    spec: { selector: labels, ports: [{ port: 6379 }] },
-  },
-];
 
 /** The cluster has no volume provisioner. */
 function createVolumes(state: string): Manifest[] {
@@ -149,7 +126,7 @@ function killPodProcess(pod: string): void {
 
 cluster.kubectl('create', `--filename=${crds}`);
 await until(() => cluster.kubectl('get', 'podmonitors,prometheusrules') === '');
-cluster.apply(...createVolumes(options.state), ...REDIS);
+cluster.apply(...createVolumes(options.state), ...buildRedis('default', DENIED_USER));
 const values = join(options.state, 'values.json');
 writeFileSync(values, JSON.stringify(VALUES));
 const release = [CHART, `--values=${values}`];

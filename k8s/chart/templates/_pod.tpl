@@ -57,6 +57,25 @@
 {{- ternary "HTTPS" "HTTP" (has $tls (list "1" "t" "T" "TRUE" "true" "True")) -}}
 {{- end -}}
 
+{{- /* The securityContext of every pod. After `helm upgrade --reuse-values` from 0.13.0 or earlier, the value is missing. */ -}}
+{{- define "weir.podSecurityContext" -}}
+{{- $context := dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 -}}
+{{- if kindIs "map" .Values.podSecurityContext }}{{ $context = .Values.podSecurityContext }}{{ end -}}
+{{- if not (hasKey $context "runAsNonRoot") }}
+runAsNonRoot: true
+{{- end }}
+{{- range $name := keys $context | sortAlpha | reverse }}
+{{- /* Both null and "" unset a field, because Helm can ignore a null in a parent chart's values. */ -}}
+{{- $value := get $context $name | toJson }}
+{{- if not (has $value (list "null" `""`)) }}
+{{ $name }}: {{ $value }}
+{{- end }}
+{{- end }}
+{{- if not (hasKey $context "seccompProfile") }}
+seccompProfile: { type: RuntimeDefault }
+{{- end }}
+{{- end -}}
+
 {{- /* Pod template of the replicas (`role` server) and of the voters (`role` voter). */ -}}
 {{- define "weir.pod" -}}
 {{- $ := .root -}}
@@ -96,11 +115,7 @@ spec:
   # Otherwise, a Service named statsd or grpc would inject STATSD_PORT or GRPC_PORT.
   enableServiceLinks: false
   securityContext:
-    runAsNonRoot: true
-    runAsUser: 65532
-    runAsGroup: 65532
-    fsGroup: 65532
-    seccompProfile: { type: RuntimeDefault }
+    {{- include "weir.podSecurityContext" $ | trim | nindent 4 }}
   # The drain delay, plus 20 s for in-flight calls and a 10 s margin.
   terminationGracePeriodSeconds: {{ add $values.drainDelaySeconds 30 }}
   {{- with $values.priorityClassName }}

@@ -8,8 +8,15 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   restartPolicy: Never
+  {{- /* The right to pull the image can come from a Secret, the service account or the node. */}}
+  {{- range $name := list "imagePullSecrets" "serviceAccountName" "nodeSelector" "tolerations" }}
+  {{- with get $.Values $name }}
+  {{ $name }}: {{ toJson . }}
+  {{- end }}
+  {{- end }}
   automountServiceAccountToken: false
-  securityContext: { runAsNonRoot: true, runAsUser: 65532, seccompProfile: { type: RuntimeDefault } }
+  securityContext:
+    {{- include "weir.podSecurityContext" . | trim | nindent 4 }}
   containers:
     - name: ask
       image: {{ include "weir.image" . }}
@@ -20,8 +27,23 @@ spec:
       args:
         - |
           const url = '{{ include "weir.scheme" . | lower }}://{{ include "weir.fullname" . }}.{{ .Release.Namespace }}.svc:8080/ready';
-          fetch(url).then(async (answer) => {
-            console.log(answer.status, await answer.text());
-            process.exit(answer.ok ? 0 : 1);
-          });
+          // `helm install` returns before the replicas are ready, and `helm test` waits for 5 minutes.
+          const WAIT_MS_MAX = 120000;
+          const ATTEMPT_MS_MAX = 5000;
+          const RETRY_MS = 1000;
+          setTimeout(() => {
+            console.log(`No replica became ready in ${WAIT_MS_MAX / 1000} s. Check the events and logs of Weir's pods.`);
+            process.exit(1);
+          }, WAIT_MS_MAX);
+          async function check() {
+            try {
+              const response = await fetch(url, { signal: AbortSignal.timeout(ATTEMPT_MS_MAX) });
+              console.log(response.status, await response.text());
+              if (response.ok) process.exit(0);
+            } catch (error) {
+              console.log(String(error.cause ?? error));
+            }
+            setTimeout(check, RETRY_MS);
+          }
+          check();
       securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
