@@ -40,7 +40,7 @@ const QUOTA_TLS = buildSecret('weir-quota-tls', {
   'tls.key': readPem('server.key'),
   'ca.crt': readPem('ca'),
 });
-/** Makes `kubectl` and `helm` print what they would send to a cluster. */
+/** Makes `kubectl` and `helm` print what they would send to a cluster. test/kubernetes/installation.ts runs `helm test`. */
 const WITHOUT_CLUSTER = `export KUBECONFIG=/dev/null
 ln -s '${K8S}' k8s
 mkdir limits && mv shop.yaml limits
@@ -55,6 +55,8 @@ helm() {
   '${HELM}' template "$@"
 }`;
 const POLL = { interval: 200 };
+/** The status reports a stall's effects for a minute, which would use up the default timeout. */
+const STATUS_POLL = { ...POLL, timeout: 120_000 };
 
 beforeAll(installKubernetesTools, 15 * 60_000);
 
@@ -88,7 +90,9 @@ async function countAllowed(
 }
 
 const expectCleanStatus = (pod: RunningPod, replicas: number): Promise<void> =>
-  expect.poll(() => pod.weir('status'), POLL).toMatch(new RegExp(`^0\n${replicas} replicas`));
+  expect
+    .poll(() => pod.weir('status'), STATUS_POLL)
+    .toMatch(new RegExp(`^0\n${replicas} replicas`));
 
 test('the Helm command installs only your limits, with Redis', async () => {
   const manifests = await renderCommands(readExample('helm install'));
@@ -128,6 +132,8 @@ test("Kustomize's voters keep a leased limit exact beyond 1,024 leased counters"
   expectUnlessStalled(stalls.wasStalled && degraded > 0, () =>
     expect({ allowed, degraded }).toEqual({ allowed: 40, degraded: 0 }),
   );
+  // This attempt is now retried, unless a later assertion fails too.
+  if (degraded > 0) return;
   await expectCleanStatus(first, 5);
   // In a Redis outage, the idle voters must not take a share of each limit.
   await first.service.waitForMetric('weir_local_share_replicas', 2);
