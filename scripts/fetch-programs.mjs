@@ -4,7 +4,8 @@
  * uses. This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
  *
  * The script tries each program's sources in order. A program that is already recorded needs no subprocess or network
- * call. With CI=true, a missing program is a failure. Otherwise, the tests that need the program are skipped.
+ * call. Tests cannot run without Redis. If another program is missing, its tests are skipped, or with CI=true, this
+ * script fails.
  *
  * Optional programs take more than a minute to build. They are built only with INTEROP=all, but an existing copy is
  * always used.
@@ -100,7 +101,8 @@ const PROGRAMS = {
       () => fromApt('redis-server', 'redis-server'),
       () => fromConda(VALKEY, join(CACHE, 'valkey-9'), 'valkey-server'),
     ],
-    advice: 'Install redis-server or valkey-server.',
+    advice:
+      'Install redis-server or valkey-server, for example with `sudo apt-get install redis-server` or `brew install redis`.',
   },
   redis6: {
     name: 'Redis 6.2',
@@ -371,13 +373,18 @@ function isRequired(program) {
   return INCLUDES_OPTIONAL || !PROGRAMS[program].isOptional;
 }
 
+/** Whether the command cannot run without the program. Of the commands that use Redis, only the demo can. */
+function isEssential(program) {
+  return program === 'redis' && process.argv[2] !== 'demo';
+}
+
 /** Returns false if the program is present, or if a recent attempt to fetch it failed. */
 function needsFetch(record, program) {
   const attempt = record.attempts[program];
   if (attempt === undefined || attempt.pin !== PROGRAMS[program].pin) return true;
   if (record[program] !== null) return !isProgram(record[program]);
   if (PROGRAMS[program].isOptional) return INCLUDES_OPTIONAL;
-  return IS_CI || Date.now() - attempt.atMs > RETRY_AFTER_MS;
+  return IS_CI || isEssential(program) || Date.now() - attempt.atMs > RETRY_AFTER_MS;
 }
 
 /** Tries the sources in order. Returns the program's path, or null and each source's error. */
@@ -405,6 +412,7 @@ async function fetchPrograms(programs) {
     record.attempts[program] = { pin, atMs: Date.now() };
     record.missing[program] = path === null ? `${problem}. ${advice}` : undefined;
     writeRecord(record);
+    if (path === null && isEssential(program)) return;
   }
 }
 
@@ -413,13 +421,10 @@ const recorded = readRecord();
 if (programs.some((program) => needsFetch(recorded, program))) {
   await withFileLock(join(CACHE, 'fetch-programs.lock'), () => fetchPrograms(programs));
 }
-// Outside CI, the test reporter lists the missing programs.
-if (IS_CI) {
-  const { missing } = readRecord();
-  for (const program of programs.filter(
-    (candidate) => isRequired(candidate) && missing[candidate] !== undefined,
-  )) {
-    console.error(`weir: ${missing[program]}`);
-    process.exitCode = 1;
-  }
+// The test reporter lists the other missing programs.
+const { missing } = readRecord();
+for (const program of programs.filter(IS_CI ? isRequired : isEssential)) {
+  if (missing[program] === undefined) continue;
+  console.error(`weir: ${missing[program]}`);
+  process.exitCode = 1;
 }

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { PEMS } from '../support/docs/certificates.ts';
+import { requireLoopback } from '../support/loopback.ts';
 import { freeServicePorts, spawnService } from '../support/service.ts';
 import { weir, weirAsync } from './run-weir.ts';
 
@@ -17,6 +18,7 @@ test.each([
   ['on every interface', { HOST: '0.0.0.0' }],
   ['with TLS, on one interface', { HOST: '127.0.0.2', ...TLS }],
 ])('a service %s is healthy until it stops', async (_, own) => {
+  if (own.HOST !== '0.0.0.0') await requireLoopback(own.HOST);
   const ports = await freeServicePorts();
   await using service = await spawnService({ ports, env: own });
   const env = { ...own, PORT: String(ports.http) };

@@ -8,10 +8,12 @@ import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 import { formatHead, parseStatus, sendRaw } from '../../support/clients/raw-http.ts';
 import { freePort } from '../../support/free-ports.ts';
+import { requireLoopback } from '../../support/loopback.ts';
 
 const FILES = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };
 
 test('only direct requests from 127.0.0.1 are local', async () => {
+  await requireLoopback('127.0.0.6');
   const http = await freePort();
   const env = { JSON_ENDPOINT: 'loopback', PORT: String(http) };
   const admin = new URL(`${(await startAdminReplica({ files: FILES, env })).url}ListOverrides`);

@@ -7,6 +7,7 @@ import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../../../src/admin/http/ht
 import { createHttpServer, type HttpServerOptions } from '../../../src/admin/http/http-server.ts';
 import type { HttpResult } from '../../../src/admin/replica/replica.ts';
 import { readPem } from '../../protocol/tls/pems.ts';
+import { requireLoopback } from '../../support/loopback.ts';
 
 const OK_RESULT: HttpResult = {
   status: 200,
@@ -115,6 +116,7 @@ describe('at the connection limit, a new connection', () => {
   });
 
   it('evicts only connections from its own address at the per-address limit', async () => {
+    await requireLoopback('127.0.0.2');
     const { listener, port } = await serve({ connectionsMax: 10, addressConnectionsMax: 2 });
     const [otherAddress] = (await connectClients(port, 1, '127.0.0.2')) as [Client];
     const flood = await connectClients(port, 20);
@@ -146,6 +148,7 @@ describe('at the connection limit, a new connection', () => {
 
 describe('incomplete bodies', () => {
   it('from one address use at most half of the memory, and release it', async () => {
+    await requireLoopback('127.0.0.2');
     const { bodies, port } = await serve({});
     const [large, sameAddress, otherAddress] = [
       new Client(port),
@@ -165,6 +168,7 @@ describe('incomplete bodies', () => {
   });
 
   it('do not block requests of normal size', async () => {
+    await requireLoopback('127.0.0.2');
     const { bodies, port } = await serve({});
     for (const from of ['127.0.0.1', '127.0.0.2']) {
       new Client(port, from).post(5 * BLOCK, 5 * BLOCK - 1);

@@ -9,6 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitUnit } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { findPem, readPems } from '../../protocol/tls/intermediate.ts';
 import { freePort } from '../../support/free-ports.ts';
+import { requireLoopback } from '../../support/loopback.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import type { Service } from '../../support/service.ts';
@@ -75,6 +76,7 @@ describeWithEnvoy('connections with default settings', (envoyPath) => {
       expect((await fetch(`http://[::1]:${debug}/rlconfig`)).status).toBe(200);
       expect(await postJson(http, '::1', '::1')).toBe(429);
       expect(await postJson(http, '127.0.0.1', '127.0.0.1')).toBe(429);
+      await requireLoopback('127.0.0.6');
       // Istio's sidecar forwards remote requests from this address.
       expect(await postJson(http, '127.0.0.1', '127.0.0.6')).toBe(403);
     },

@@ -7,6 +7,7 @@ import { readPem, resolvePem } from '../../protocol/tls/pems.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { startInProcessService } from '../../support/in-process-service.ts';
+import { requireLoopback } from '../../support/loopback.ts';
 import { isListening } from '../../support/service.ts';
 
 const files = {
@@ -34,6 +35,7 @@ test('DEBUG_PROFILES=false refuses a profile', async () => {
 });
 
 test('ADMIN_HOST moves the admin port to another address', async () => {
+  await requireLoopback('127.0.0.2');
   const port = await freePort();
   const env = { ADMIN_HOST: '127.0.0.2', ADMIN_PORT: String(port) };
   await using service = await startInProcessService({ files, env });
@@ -69,6 +71,7 @@ test.each([
   ['GRPC_HOST', 'grpc'],
   ['DEBUG_HOST', 'debug'],
 ] as const)('%s moves the %s port to another address', async (name, port) => {
+  await requireLoopback('127.0.0.2');
   await using service = await startInProcessService({ files, env: { [name]: '127.0.0.2' } });
   const socket = createConnection(service.ports[port], '127.0.0.2');
   await once(socket, 'connect').finally(() => socket.destroy());

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { expect, test } from 'vitest';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { startInProcessService } from '../../support/in-process-service.ts';
+import { requireLoopback } from '../../support/loopback.ts';
 import { startStatsd } from '../../support/servers/statsd-server.ts';
 
 const buildLimits = (domain: string): string => `domain: ${domain}
@@ -85,6 +86,7 @@ test.each([
 });
 
 test('the agent at STATSD_HOST receives the DD_* variables as tags', { tags: 'slow' }, async () => {
+  await requireLoopback('127.0.0.2');
   await using agent = createSocket('udp4');
   await once(agent.bind(0, '127.0.0.2'), 'listening');
   const message = once(agent, 'message');

@@ -1,5 +1,5 @@
 /**
- * Prints progress, failures and totals but no passing tests, then every retry and the reason for every missing program.
+ * Prints progress, failures and totals but no passing tests, then every retry and the reasons for skipped tests.
  * `.ci/run` repeats the `RETRIED` lines at the end of its log.
  */
 import {
@@ -64,8 +64,11 @@ export class SummaryReporter extends DefaultReporter {
 }
 
 function describeSkip(test: TestCase): string[] {
-  const isSkipped = test.result().state === 'skipped' && test.name.startsWith(MISSING_PROGRAM);
-  return isSkipped ? [`SKIPPED: ${test.name.slice(MISSING_PROGRAM.length)}`] : [];
+  const result = test.result();
+  if (result.state !== 'skipped') return [];
+  if (test.name.startsWith(MISSING_PROGRAM))
+    return [`SKIPPED: ${test.name.slice(MISSING_PROGRAM.length)}`];
+  return result.note === undefined ? [] : [`SKIPPED: ${result.note}`];
 }
 
 /** Returns one line for each attempt that was followed by another. */
