@@ -89,7 +89,8 @@ describe.each([
   },
   {
     name: 'Kustomize',
-    render: () => renderAllComponents(readFirewallExample('kind: NetworkPolicy')),
+    render: () =>
+      renderAllComponents(parse(readCodeBlock('reference/deployment.md', 'kind: NetworkPolicy'))),
     renderWithoutSources: renderAllComponents,
     internalPorts: [`voter:${PEER}`, `redis:${REDIS}`],
   },

@@ -34,6 +34,7 @@ export function resolveEnv(manifests: readonly Manifest[], role: Role, podName =
   for (const { name, value, valueFrom } of env) {
     if (valueFrom === undefined) resolved[name] = value;
     else if (valueFrom.fieldRef?.fieldPath === 'metadata.name') resolved[name] = podName;
+    else if (valueFrom.fieldRef?.fieldPath === 'status.hostIP') resolved[name] = '127.0.0.1';
     else {
       const { key, optional } = valueFrom.secretKeyRef;
       const secret = readData(manifests, 'Secret', valueFrom.secretKeyRef)[key];

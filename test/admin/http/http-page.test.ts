@@ -21,6 +21,20 @@ test('the /json example charges the limit', async () => {
   expect(response).toMatch(/^HTTP\/1\.1 200.*"limitRemaining":999/s);
 });
 
+test('the quota lookup charges nothing, unlike /json with a top-level cost of 0', async () => {
+  const port = await freePort();
+  const files = { 'shop.yaml': FILES['shop.yaml'].replace('hour', 'year') };
+  const { url } = await startAdminReplica({ files, env: { PORT: String(port) } });
+  const [check = '', lookup = ''] = readShellBlocks('docs/reference/http.md');
+  await runShell(
+    check.replace('localhost:8080', `127.0.0.1:${port}`).replace('{', '{"hitsAddend":0,'),
+  );
+  for (let time = 0; time < 2; time++) {
+    const response = await runShell(lookup.replace('localhost:6071', new URL(url).host));
+    expect(JSON.parse(response).counters).toMatchObject([{ used: 1, capacity: 1000 }]);
+  }
+});
+
 test('the page lists every path of the debug port', async () => {
   const { debugAddress } = await startAdminReplica({ files: FILES });
   const index = await (await fetch(`http://${debugAddress}/`)).text();

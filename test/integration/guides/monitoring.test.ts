@@ -19,6 +19,7 @@ import {
   type Listener,
 } from '../../support/servers/envoy-listeners.ts';
 import { Prometheus } from '../../support/servers/prometheus.ts';
+import { startService } from '../../support/service.ts';
 import { startEnvoyFixture } from '../envoy/fixture.ts';
 
 const readBlock = (text: string): string => readCodeBlock('guides/monitoring.md', text);
@@ -141,7 +142,7 @@ describeWithEnvoy('the monitoring guide', (envoyPath) => {
           .flatMap(({ labels, value }) => (value > 0 ? (labels[label] ?? []) : []))
           .toSorted();
       };
-      const [keys = '', answers = ''] =
+      const [answers = '', keys = ''] =
         readProjectFile('docs/guides/monitoring.md').match(/(?<=```promql\n).*/g) ?? [];
       await expect.poll(() => listActive(keys, 'key')).toEqual(['user=ann']);
       await expect.poll(() => listActive(answers, 'answer')).toEqual(['ok', 'over_limit']);
@@ -154,5 +155,30 @@ describeWithEnvoy('the monitoring guide', (envoyPath) => {
         'user=ann',
       ]);
     });
+  });
+});
+
+describeWithPrometheus('the alert for one customer', (prometheusPath) => {
+  test("fires on that customer's first rejection, and not for noisier clients", async () => {
+    const limits = `domain: shop
+descriptors:
+  - { key: user, rate_limit: { unit: year, requests_per_unit: 0 } }
+  - { key: user, value: acme, rate_limit: { name: partner, unit: year, requests_per_unit: 1 } }
+`;
+    await using service = await startService({ files: { 'shop.yaml': limits } });
+    const targets = { weir: [`127.0.0.1:${service.ports.debug}`], envoy: [] };
+    await using prometheus = await Prometheus.start(prometheusPath, { targets, interval: '1s' });
+    const alert = readBlock('user_acme');
+    expect(await service.check('shop', { user: 'acme' })).toBe(200);
+    await expect
+      .poll(async () => {
+        for (let index = 0; index < 12; index++)
+          await service.check('shop', { user: `noisy-${index}` });
+        return prometheus.query(alert.replace('user_acme', 'user'));
+      })
+      .toHaveLength(1);
+    expect(await prometheus.query(alert)).toEqual([]);
+    expect(await service.check('shop', { user: 'acme' })).toBe(429);
+    await expect.poll(() => prometheus.query(alert)).toHaveLength(1);
   });
 });
