@@ -38,8 +38,11 @@ test.each(listRecipes())('the recipe $title', async ({ envoy, limits }) => {
   addAuthentication(listener);
   addRewrites(listener);
   expect(await check(limits, JSON.stringify({ static_resources }))).toMatchObject(CLEAN);
-  // Recipes combine only if they all use the same form.
-  expect(envoy.split('rate_limits:').length).toBe(envoy.split('RateLimitPerRoute').length);
+  // A list is either appended to the reader's, or a route's own in the form that supports costs.
+  expect(envoy.split(' rate_limits:').length).toBe(envoy.split('RateLimitPerRoute').length);
+  expect(limits).toContain('\non_limit: { problem: true }\n');
+  // Istio's proxy lacks this filter.
+  expect(envoy).not.toContain('api_key_auth');
 });
 
 test.each(['istio', 'istio-tokens', 'envoy-gateway-patch', 'envoy-gateway-patch-v2'] as const)(

@@ -70,7 +70,7 @@ const HEADER_DIFFERENCES: readonly {
   {
     reason: "api_key_auth replaces the API key with the key's ID",
     names: ['x-api-key', 'x-api-key-id'],
-    appliesTo: ({ envoy }) => envoy === null || envoy.includes('api_key_auth'),
+    appliesTo: ({ envoy }) => envoy === null,
   },
   {
     reason: 'the filter cannot read gzip',

@@ -52,6 +52,7 @@ const ACTIONS: readonly Action[] = [
 /** The bystander's headers. */
 const OTHER_IDENTITY: Readonly<Record<string, string>> = {
   'x-user-id': 'bob',
+  'x-api-key-id': 'k2',
   'x-customer': 'bob',
   'x-tenant-id': 'bob',
   'x-team': 'bob',

@@ -14,6 +14,7 @@ import {
 import { expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
+import { combineRecipes } from '../../support/docs/combine-recipes.ts';
 import { RECIPES_PAGE } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { buildLoadAssignment } from '../../support/servers/adapt-bootstrap.ts';
@@ -47,7 +48,7 @@ const REFUND_CASES = (['DEADLINE_EXCEEDED', 'INTERNAL', 'UNAVAILABLE', 'DATA_LOS
 );
 const UNREACHABLE: Recipe = {
   ...copyRecipe(REFUNDS, 'without an upstream'),
-  envoy: (REFUNDS.envoy as string).replace('cluster: application', 'cluster: down'),
+  envoy: combineRecipes(REFUNDS.title).envoy.replace('cluster: application', 'cluster: down'),
 };
 const CLIENT_ERRORS = copyRecipe(REFUNDS, 'INVALID_ARGUMENT');
 

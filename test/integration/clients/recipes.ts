@@ -28,7 +28,6 @@ export interface Sample {
 
 export interface Recipe {
   readonly title: string;
-  /** Includes the shared defaults. */
   readonly limits: string;
   /** The page's Envoy configuration, or null for envoy/starter.yaml. */
   readonly envoy: string | null;
@@ -61,9 +60,12 @@ function isUnderTest(limit: Limit, { limitName, sample }: Recipe): boolean {
   return !limit['shadow_mode'];
 }
 
-/** Returns the hits that one sample request costs. A recipe with costs has its sample on the route with the first cost. */
-const readCost = ({ envoy }: Recipe): number =>
-  Number(/hits_addend: \{ number: ([1-9]\d*) \}/.exec(envoy ?? '')?.[1] ?? 1);
+/** Returns the hits that one sample request costs. */
+function readCost({ envoy, sample }: Recipe): number {
+  const [, path, cost] = /\^(\/\w+)'\) \? (\d+) : 1/.exec(envoy ?? '') ?? [];
+  if (path === sample.path) return Number(cost);
+  return Number(/hits_addend: \{ number: ([1-9]\d*) \}/.exec(envoy ?? '')?.[1] ?? 1);
+}
 
 function resize(limit: Limit, size: string, hits: number): void {
   limit[size] = hits;

@@ -2,11 +2,12 @@
  * The routine events of a month, one after another. None of them may change a bill or fail `weir usage --strict`.
  * Cheaper tests are test/integration/defaults/billing.test.ts and test/integration/defaults/slow-redis.test.ts.
  */
-import { readFileSync } from 'node:fs';
+
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { runAdminCli } from '../../support/admin-replica.ts';
+import { combineRecipes } from '../../support/docs/combine-recipes.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
@@ -43,14 +44,12 @@ async function startApplication() {
 
 /** Routes to the application with the recipe "Refund server errors". */
 function applyRecipe({ static_resources: resources }: Bootstrap, port: number): void {
-  const page = readFileSync('docs/guides/recipes.md', 'utf8');
-  const [, recipe = ''] = /## Refund server errors.*?```yaml\n(.*?)```/s.exec(page) ?? [];
-  const { routes, http_filters } = parse(
+  const recipe = combineRecipes('Refund server errors').envoy;
+  const { virtual_hosts, http_filters } = parse(
     recipe.replaceAll('x-user-id', 'x-customer').replaceAll('key: user', 'key: customer'),
   );
-  const host = { name: 'shop', domains: ['*'], routes };
   for (const listener of resources.listeners) {
-    getConnectionConfig(listener).route_config.virtual_hosts = [host];
+    getConnectionConfig(listener).route_config.virtual_hosts = virtual_hosts;
     getHttpFilters(listener).unshift(...http_filters);
   }
   const load_assignment = buildLoadAssignment('application', [port]);

@@ -1,6 +1,5 @@
 /** Follows the sentences that tell the reader to copy, combine or move parts of recipes. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { parse, stringify } from 'yaml';
 import { analyze, CLEAN } from '../../check/envoy/support.ts';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
@@ -35,10 +34,7 @@ const TESTED_ELSEWHERE = {
   'test/integration/clients/llm-sdks.test.ts': ["carry over the recipe's timeout"],
   // The result is envoy/basic.yaml.
   'test/docs/getting-started.system.test.ts': ['copy the health checks', 'copy use_remote_address'],
-  'test/integration/gateways/limits-files.test.ts': [
-    "Merge the recipe's limits file into",
-    "repeat the gateway's descriptors",
-  ],
+  'test/integration/gateways/one-list.test.ts': ['merge the two rules', 'move it here'],
 };
 
 /** Returns a page on one line, without code blocks, headings, link targets and formatting. */
@@ -66,15 +62,11 @@ interface Setup extends Pick<Adaptation, 'envoy' | 'limits' | 'adaptListener'> {
   readonly domain: string;
 }
 
-/** Puts the customer guide's items on the Envoy guide's route. Beside 60 per minute, the plan allows `monthly` requests. */
+/** Puts the customer guide's items in the list. Beside 60 per minute, the plan allows `monthly` requests. */
 function buildPlans(monthly: number): Setup {
   const page = 'guides/customer-limits.md';
-  const { rate_limits } = parse(readCodeBlock(page, 'rate_limits:'));
-  const routes = parse(readCodeBlock('getting-started/envoy.md', 'routes:'), (key, value) =>
-    key === 'rate_limits' ? rate_limits : value,
-  );
   const limits = readCodeBlock(page, 'plans:').replace(': 1000,', `: ${monthly},`);
-  return { domain: `plans-${monthly}`, envoy: stringify(routes), limits };
+  return { domain: `plans-${monthly}`, envoy: readCodeBlock(page, 'rate_limits:'), limits };
 }
 
 const ADAPTED = ADAPTATIONS.map((adaptation, index) => ({

@@ -1,9 +1,11 @@
 /** Runs the recipes with requests and surroundings that the samples on their pages don't show. */
 import { once } from 'node:events';
-import { type IncomingMessage, request } from 'node:http';
+import { createServer, type IncomingMessage, request } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { findRecipe } from '../../support/docs/limits-page.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
@@ -51,10 +53,11 @@ describeWithEnvoy('variations of the recipes', (envoyPath) => {
   async function start(
     recipe: { envoy: string; limits: string },
     change: (listener: Listener) => void = () => {},
+    application?: { port: number },
   ): Promise<Envoy> {
     const fixture = await startEnvoyFixture({
       envoyPath,
-      upstreams: { application: await startApplication() },
+      upstreams: { application: application ?? (await startApplication()) },
       files: { 'shop.yaml': recipe.limits.replaceAll(/unit: (?:minute|day)/g, 'unit: year') },
       adapt: (bootstrap) => useRecipes(bootstrap, [{ ...recipe, domain: 'shop' }]).forEach(change),
     });
@@ -83,6 +86,45 @@ describeWithEnvoy('variations of the recipes', (envoyPath) => {
     });
     const options = { path: '/projects/7/builds', headers: { 'x-tenant-id': 'acme' } };
     expect(await sendPairs(envoy, 12, options)).toEqual(repeat(12, 200));
+  });
+
+  test('a WebSocket holds its slot until it closes, and closes before the slot expires', async () => {
+    const upgrade = { connection: 'upgrade', upgrade: 'websocket', 'x-tenant-id': 'acme' };
+    const server = createServer().on('upgrade', (_, socket) => {
+      socket
+        .on('error', () => {})
+        .on('end', () => socket.destroy())
+        .resume();
+      socket.write('HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n');
+    });
+    onTestFinished(() => void server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const config = parse(slots.envoy);
+    const block = readCodeBlock('reference/recipe-notes.md', 'websocket');
+    const route = { ...config.routes[0], ...parse(block) };
+    const short = { ...route, ...parse(block.replaceAll('300s', '1s')), match: { path: '/short' } };
+    const envoy = await start(
+      {
+        envoy: stringify({ ...config, routes: [short, route] }),
+        limits: slots.limits.replace('requests: 20', 'requests: 1'),
+      },
+      undefined,
+      server.address() as AddressInfo,
+    );
+    const open = async (path: string): Promise<Socket> =>
+      (
+        await once(request(envoy.url, { path, headers: upgrade, agent: false }).end(), 'upgrade')
+      )[1];
+
+    await once((await open('/short')).resume(), 'close');
+    await waitForReport(envoy, 0);
+    for (let round = 0; round < 2; round++) {
+      const socket = await open('/');
+      const calls = await envoy.stat(CALLS);
+      expect(await send(envoy, { headers: upgrade })).toBe(429);
+      socket.destroy();
+      await waitForReport(envoy, calls);
+    }
   });
 
   test('an identity that Envoy cannot copy is limited, and a missing one is not', async () => {

@@ -151,7 +151,6 @@ async function runExample(
   await envoy.waitForStat(IN_FLIGHT, (now) => now === 0);
   using client = new Client(envoy.urls.get(recipe.domain) as string, request, recipe);
   if (result.includes('at once')) return await measureConcurrency(client);
-  if (result === 'not found') return (await client.status()) === 404 ? result : 'found';
   const isSuccessfulLogin = /^\/login .*x-answer: 200/.test(request);
   const isPaid = recipe.envoy.includes('response.code >= 500')
     ? request.includes('x-answer: 5')

@@ -1,5 +1,5 @@
 /**
- * Replays the gateways' output for the guides that use limits files, with three recipes on routes of their own.
+ * Replays the gateways' output for the guides that use limits files, with the address filter and two patched routes.
  * The gateways authenticate tokens, and /upload replaces x-tenant-id.
  */
 import { expect, onTestFinished, test } from 'vitest';
@@ -68,6 +68,7 @@ describeWithEnvoy('recorded gateways with limits files', (envoyPath) => {
         const uploads = await Promise.all(repeat(20, 0).map(openUpload));
         expect(uploads.map(({ statusCode }) => statusCode)).toEqual(repeat(20, 200));
         expect(await gateway.send(1, `${origin}/upload`, tenant)).toEqual([429]);
+        expect(await gateway.send(1, `${origin}/UPLOAD.json`, tenant)).toEqual([429]);
         await gateway.disconnect(uploads);
         expect(await gateway.sendReported(1, `${origin}/upload`, tenant)).toEqual([200]);
       }

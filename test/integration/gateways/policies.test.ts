@@ -1,5 +1,5 @@
 /** Replays Envoy Gateway's output for BackendTrafficPolicies. Weir gets the recorded environment and xDS limits. */
-import { fromJson } from '@bufbuild/protobuf';
+import { fromJsonString } from '@bufbuild/protobuf';
 import { expect, onTestFinished, test } from 'vitest';
 import { RateLimitConfigSchema } from '../../../src/gen/ratelimit/config/ratelimit/v3/rls_conf_pb.ts';
 import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
@@ -56,9 +56,31 @@ const EXPECTED: [string, Record<string, string>, number[]][] = [
   ['many-headers', withAllHeaders('b'), [200]],
 ];
 
+/** The host shop.example has the guide's first policy, on a route with three matches. */
+const FIRST_POLICY = {
+  '/cart, x-user-id: ann': '100 allowed, then rejected',
+  '/checkout, x-user-id: ann': 'rejected',
+  '/, x-user-id: ann': 'rejected',
+};
+/** The host everyday.example has the guide's further rules. A rejected request counts toward the other rules. */
+const EVERYDAY_RULES = {
+  'POST /cart, x-user-id: ann': '20 allowed, then rejected',
+  'PUT /, x-user-id: ann': 'rejected',
+  '/, x-user-id: ann': '78 allowed, then rejected',
+  '/cart, x-user-id: bob': '100 allowed, then rejected',
+  'PUT /, x-user-id: acme': '20 allowed, then rejected',
+  '/cart, x-user-id: acme': '129 allowed, then rejected',
+  '/cart, user-agent: Mozilla/5.0 (compatible; GPTBot/1.2)': '10 allowed, then rejected',
+  '/, user-agent: gptbot/2.0': 'rejected',
+  '/checkout': '20 allowed, then rejected',
+  '/x/../CHECKOUT.json?x=1': 'rejected',
+  '/cart?next=/checkout': 'all allowed',
+};
+
 async function startWeir(ADMIN_PORT: string): Promise<Pod> {
   const resources = recording.RateLimitConfig.map((json: Resource) =>
-    fromJson(RateLimitConfigSchema, json),
+    // A minute could end during the test.
+    fromJsonString(RateLimitConfigSchema, JSON.stringify(json).replaceAll('MINUTE', 'DAY')),
   );
   const controlPlane = await startControlPlane(resources, MTLS);
   const addresses = {
@@ -119,6 +141,14 @@ describeWithEnvoy('recorded Envoy Gateway with policies', (envoyPath) => {
       const actual = await gateway.send(statuses.length, `http://shop.example/${path}`, headers);
       expect(actual, `${path} ${JSON.stringify(headers)}`).toEqual(statuses);
     }
+    for (const [host, samples] of [
+      ['shop.example', FIRST_POLICY],
+      ['everyday.example', EVERYDAY_RULES],
+    ] as const) {
+      for (const [request, result] of Object.entries(samples))
+        expect.soft(await gateway.runSample(host, request), `${host} ${request}`).toBe(result);
+    }
+    expect(await gateway.send(1, 'https://api.example/', ANN)).toEqual([429]);
     const { headers } = (await gateway.open('http://shop.example/shared', ANN)).resume();
     expect(Number(headers['retry-after'])).toBeGreaterThan(0);
     const status = (await runAdminCli({ ADMIN_PORT }, ['status'])).join('\n');

@@ -35,7 +35,11 @@ const RECORDER_ENV = {
 };
 
 /** These fields are long or change with every run, and do not affect rate limiting. */
-const OMITTED_FIELDS = new Set(['access_log', 'tracing', 'lastTransitionTime', 'filter_metadata']);
+const OMITTED_FIELDS = new Set(['tracing', 'lastTransitionTime', 'filter_metadata']);
+
+/** Only the guides' access log is kept, because the default one is long. */
+const isOmitted = (key: string, value: unknown): boolean =>
+  key === 'access_log' ? !JSON.stringify(value).includes('x-rejected-by') : OMITTED_FIELDS.has(key);
 
 function record(name: string, scenario: Scenario): void {
   const paths = scenario.files.map((documents, index) => {
@@ -49,7 +53,7 @@ function record(name: string, scenario: Scenario): void {
   const options = { env: RECORDER_ENV, encoding: 'utf8', maxBuffer: OUTPUT_BYTES_MAX } as const;
   const output = JSON.parse(
     execFileSync(join(CACHE, scenario.gateway), paths, { ...options, stdio: 'pipe' }),
-    (key, value) => (OMITTED_FIELDS.has(key) ? undefined : value),
+    (key, value) => (isOmitted(key, value) ? undefined : value),
   );
   // Go's maps have no order, so sorting keeps the diff of a new recording small.
   for (const list of Object.values(output).filter(Array.isArray))

@@ -41,23 +41,28 @@ function listFailures(name: ScenarioName): string[] {
 
 test('Envoy Gateway applies every policy except the one for the inactive naming scheme', () => {
   expect(listFailures('envoy-gateway-policies')).toEqual([]);
+  expect(listFailures('envoy-gateway-list')).toEqual(['weir-listener-v2: ResourceNotFound']);
   expect(listFailures('envoy-gateway-patch')).toEqual(['weir-listener-v2: ResourceNotFound']);
   expect(listFailures('envoy-gateway-patch-v2')).toEqual(['weir-listener-v1: ResourceNotFound']);
 });
 
-test.each(['istio', 'istio-tokens'] as const)('%s: Istio drops no field of a patch', (name) => {
-  const listFields = (value: unknown): string[] => JSON.stringify(value).match(/"[\w@.]+":/g) ?? [];
-  const recorded = new Set(listFields(readRecording(name)));
-  const filter = SCENARIOS[name]()
-    .files.flat()
-    .find(({ kind }) => kind === 'EnvoyFilter');
-  const patched = filter.spec.configPatches.flatMap(({ patch }: Resource) =>
-    listFields(patch.value),
-  );
-  const dropped = new Set(patched.filter((field: string) => !recorded.has(field)));
-  // This field has its default value, which is not serialized.
-  expect([...dropped]).toEqual(['"failure_mode_deny":']);
-});
+test.each(['istio', 'istio-list', 'istio-tokens'] as const)(
+  '%s: Istio drops no field of a patch',
+  (name) => {
+    const listFields = (value: unknown): string[] =>
+      JSON.stringify(value).match(/"[\w@.]+":/g) ?? [];
+    const recorded = new Set(listFields(readRecording(name)));
+    const filter = SCENARIOS[name]()
+      .files.flat()
+      .find(({ kind }) => kind === 'EnvoyFilter');
+    const patched = filter.spec.configPatches.flatMap(({ patch }: Resource) =>
+      listFields(patch.value),
+    );
+    const dropped = new Set(patched.filter((field: string) => !recorded.has(field)));
+    // This field has its default value, which is not serialized.
+    expect([...dropped]).toEqual(['"failure_mode_deny":']);
+  },
+);
 
 test("the PodMonitor selects the metrics port of Envoy Gateway's Weir pods", () => {
   const { metadata, spec } = readRecording('envoy-gateway-policies').Deployment.spec.template;

@@ -11,6 +11,7 @@ import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { lengthenTimeouts } from '../../support/servers/envoy-bootstrap.ts';
 import { GENERATION_PATH } from '../../support/servers/upstream.ts';
+import { SampleClient } from './sample-client.ts';
 import { findGuideBlock, type Gateway, type Resource } from './scenarios.ts';
 
 const PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
@@ -57,6 +58,25 @@ function toStaticCluster(cluster: Resource, port: number): Resource {
   return { ...rest, type: 'STATIC', load_assignment: { cluster_name: cluster.name, endpoints } };
 }
 
+/** Each listener is named after its recorded port. */
+export function toBootstrap(
+  recording: Resource,
+  weirPort: number,
+  applicationPort: number,
+): Resource {
+  const { Listener, RouteConfiguration, Cluster } = structuredClone(recording);
+  const listeners = Listener.filter(({ address }: Resource) =>
+    Object.values(PORTS).includes(address.socket_address.port_value),
+  ).map((listener: Resource) => toStaticListener(listener, RouteConfiguration));
+  const clusters = Cluster.map((cluster: Resource) =>
+    toStaticCluster(cluster, WEIR_CLUSTER.test(cluster.name) ? weirPort : applicationPort),
+  );
+  return lengthenTimeouts({
+    admin: { address: toLoopback(0) },
+    static_resources: { listeners, clusters },
+  });
+}
+
 export class ReplayedGateway {
   readonly #envoy: Envoy;
 
@@ -67,24 +87,20 @@ export class ReplayedGateway {
   /** The gateway stops when the test finishes. */
   static async start(envoyPath: string, recording: Resource, weirPort: number) {
     const { port: applicationPort } = await startApplication();
-    const { Listener, RouteConfiguration, Cluster } = structuredClone(recording);
-    const listeners = Listener.filter(({ address }: Resource) =>
-      Object.values(PORTS).includes(address.socket_address.port_value),
-    ).map((listener: Resource) => toStaticListener(listener, RouteConfiguration));
-    const clusters = Cluster.map((cluster: Resource) =>
-      toStaticCluster(cluster, WEIR_CLUSTER.test(cluster.name) ? weirPort : applicationPort),
-    );
-    const bootstrap = {
-      admin: { address: toLoopback(0) },
-      static_resources: { listeners, clusters },
-    };
-    const envoy = await Envoy.start(envoyPath, lengthenTimeouts(bootstrap));
+    const bootstrap = toBootstrap(recording, weirPort, applicationPort);
+    const envoy = await Envoy.start(envoyPath, bootstrap);
     onTestFinished(() => envoy[Symbol.asyncDispose]());
     return new ReplayedGateway(envoy);
   }
 
   #findPort(protocol: string): string {
     return new URL(this.#envoy.urls.get(String(PORTS[protocol])) as string).port;
+  }
+
+  /** Repeats a sample request of the manual over plain HTTP, and describes the result in the manual's notation. */
+  async runSample(host: string, text: string): Promise<string> {
+    using client = new SampleClient(`http://127.0.0.1:${this.#findPort('http:')}`, { host });
+    return await client.run(text);
   }
 
   /** Resolves with the response headers. The caller must consume or destroy the body. */

@@ -6,7 +6,9 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { parse, parseAllDocuments } from 'yaml';
 import { LOCAL_JWKS } from '../../support/clients/jwt.ts';
-import { listRecipes } from '../../support/docs/limits-page.ts';
+import { appendItems, editLists, readListBlock } from '../../support/docs/combine-recipes.ts';
+import { findRecipe } from '../../support/docs/limits-page.ts';
+import { ADDRESS_FILTER, parseRecipeConfig } from '../../support/servers/envoy-listeners.ts';
 
 /** An object with a third-party schema. */
 export type Resource = ReturnType<typeof parse>;
@@ -43,7 +45,7 @@ export function findGuideBlock(gateway: Gateway, text: string): string {
 const parseGuideBlock = (gateway: Gateway, text: string): Resource =>
   parse(findGuideBlock(gateway, text));
 
-/** The recipe of each patched path. The guides show the patches for /login and /upload. */
+/** The recipe of each limited path. The guides show the patches for /login and /upload. */
 export const ROUTE_RECIPES = {
   login: 'Limit per IP address',
   signin: 'Limit failed logins',
@@ -51,19 +53,34 @@ export const ROUTE_RECIPES = {
 };
 
 export function readRecipe(title: string) {
-  const recipe = listRecipes().find((candidate) => candidate.title === title);
-  if (recipe === undefined) throw new Error(`no recipe has the title ${title}`);
-  const { routes, http_filters: filters = [] } = parse(recipe.envoy);
-  const [{ rate_limits: rateLimits }] = Object.values<Resource>(routes[0].typed_per_filter_config);
-  return { filters, rateLimits, descriptors: parse(recipe.limits).descriptors };
+  const { envoy, limits } = findRecipe(title);
+  const { routes, http_filters: filters = [], ...lists } = parseRecipeConfig(envoy);
+  const rateLimits: Resource[] =
+    lists.rate_limits ??
+    lists[ADDRESS_FILTER] ??
+    Object.values<Resource>(routes[0].typed_per_filter_config)[0].rate_limits;
+  return { filters, rateLimits, descriptors: parse(limits).descriptors };
 }
 
-/** Copies a guide's patch for /login to another route, with the items of the failed-login recipe. */
-function adaptLoginPatch(patch: Resource, route: string): Resource {
-  const { rateLimits } = readRecipe(ROUTE_RECIPES.signin);
-  return JSON.parse(JSON.stringify(patch).replaceAll('login', route), (key, value) =>
-    key === 'rate_limits' ? rateLimits : value,
+const replaceText = (value: Resource, old: string, text: string): Resource =>
+  JSON.parse(JSON.stringify(value).replaceAll(old, text));
+
+/** Copies the guide's patch of the route `upload` to another route, without the patches that add filters. */
+function copyRoutePatch(gateway: Gateway, route: string): Resource {
+  const block = replaceText(parseGuideBlock(gateway, 'weir_place'), 'upload', route);
+  if (gateway === 'istio') return block.at(-1);
+  block.spec.jsonPatches = block.spec.jsonPatches.filter(
+    ({ type }: Resource) => !type.endsWith('Listener'),
   );
+  return block;
+}
+
+/** Returns a patch that gives a route a recipe's items for the address filter. */
+export function buildAddressPatch(gateway: Gateway, route: string, title: string): Resource {
+  const patch = editLists(copyRoutePatch(gateway, route), () => readRecipe(title).rateLimits);
+  return gateway === 'istio'
+    ? replaceText(patch, 'http.ratelimit"', 'http.ratelimit/address"')
+    : replaceText(patch, '~1weir', '~1address');
 }
 
 const MANIFESTS = {
@@ -71,10 +88,17 @@ const MANIFESTS = {
   'envoy-gateway': 'k8s/gateways/envoy-gateway-patch.yaml',
 };
 
+export function readShippedLimits(gateway: Gateway): Resource {
+  const { data } = readObjects(MANIFESTS[gateway]).find(({ kind }) => kind === 'ConfigMap');
+  return parse(data[`${gateway}.yaml`]);
+}
+
+export const readShippedPatches = (gateway: Gateway): Resource[] =>
+  readObjects(MANIFESTS[gateway]).filter(({ kind }) => kind !== 'ConfigMap');
+
 /** Returns the limits file in a gateway's manifest, with the descriptors of the recipes added. */
 export function buildLimits(gateway: Gateway): Resource {
-  const { data } = readObjects(MANIFESTS[gateway]).find(({ kind }) => kind === 'ConfigMap');
-  const limits = parse(data[`${gateway}.yaml`]);
+  const limits = readShippedLimits(gateway);
   for (const title of Object.values(ROUTE_RECIPES))
     limits.descriptors.push(...readRecipe(title).descriptors);
   return limits;
@@ -89,38 +113,31 @@ function addRoutePatches(shipped: Resource[]): Resource[] {
     ...cors,
     ...upload,
     ...address,
-    adaptLoginPatch(address.at(-1), 'signin.page'),
+    buildAddressPatch('istio', 'signin.page', ROUTE_RECIPES.signin),
   ];
 }
 
-/** Both gateways respond with 401 to a wrong token, and let requests without a token pass. */
-const ISSUER = 'https://login.shop.example';
-const AUTHENTICATION = {
-  istio: {
-    apiVersion: 'security.istio.io/v1',
-    kind: 'RequestAuthentication',
-    metadata: { name: 'login', namespace: 'istio-system' },
-    spec: { jwtRules: [{ issuer: ISSUER, jwks: LOCAL_JWKS.inline_string }] },
-  },
-  'envoy-gateway': {
-    apiVersion: 'gateway.envoyproxy.io/v1alpha1',
-    kind: 'SecurityPolicy',
-    metadata: { name: 'login', namespace: 'default' },
-    spec: {
-      targetRefs: [{ group: 'gateway.networking.k8s.io', kind: 'Gateway', name: 'eg' }],
-      jwt: {
-        optional: true,
-        providers: [
-          {
-            name: 'login',
-            issuer: ISSUER,
-            localJWKS: { type: 'Inline', inline: LOCAL_JWKS.inline_string },
-          },
-        ],
-      },
-    },
-  },
-};
+/**
+ * Returns the guide's authentication with the test's keys. It responds with 401 to a wrong token, and lets requests without
+ * a token pass. Unless it sets `x-user-id`, the client's own header counts.
+ */
+function buildAuthentication(gateway: Gateway, { setsUser = false } = {}): Resource {
+  const policy = parseGuideBlock(gateway, 'claim: sub');
+  const { spec } = policy;
+  const inline = LOCAL_JWKS.inline_string;
+  if (gateway === 'istio') {
+    const [{ jwksUri: _, outputClaimToHeaders, ...rule }] = spec.jwtRules;
+    spec.jwtRules = [{ ...rule, jwks: inline, ...(setsUser && { outputClaimToHeaders }) }];
+  } else {
+    const [{ remoteJWKS: _, claimToHeaders, ...provider }] = spec.jwt.providers;
+    const localJWKS = { type: 'Inline', inline };
+    spec.jwt = {
+      optional: true,
+      providers: [{ ...provider, localJWKS, ...(setsUser && { claimToHeaders }) }],
+    };
+  }
+  return policy;
+}
 
 /** The Lua source stays a placeholder until the replay, so that editing it needs no new recording. */
 function addTokenPatches(shipped: Resource[]): Resource[] {
@@ -134,8 +151,13 @@ export function buildProxyConfig(): string {
   return podAnnotations['proxy.istio.io/config'].replace('# gatewayTopology', 'gatewayTopology');
 }
 
-function buildIstioScenario(editPatches: (shipped: Resource[]) => Resource[]): Scenario {
-  const objects = readObjects(MANIFESTS.istio).filter(({ kind }) => kind !== 'ConfigMap');
+function buildIstioScenario(
+  editPatches: (shipped: Resource[]) => Resource[],
+  { routes = [] as Resource[], meshConfig = {}, setsUser = false } = {},
+): Scenario {
+  const site = readInput('istio-site');
+  site.find(({ kind }) => kind === 'VirtualService').spec.http.unshift(...routes);
+  const objects = readShippedPatches('istio');
   const { spec } = objects.find(({ kind }) => kind === 'EnvoyFilter');
   spec.configPatches = editPatches(spec.configPatches);
   // The recorder's gateway has no pod to annotate, so it gets this setting from the mesh's defaults.
@@ -143,6 +165,7 @@ function buildIstioScenario(editPatches: (shipped: Resource[]) => Resource[]): S
   const mesh = {
     enableAutoMtls: false,
     ...parseGuideBlock('istio', 'pathNormalization'),
+    ...meshConfig,
     defaultConfig: { gatewayTopology },
   };
   return {
@@ -150,12 +173,40 @@ function buildIstioScenario(editPatches: (shipped: Resource[]) => Resource[]): S
     files: [
       [mesh],
       readInput('weir-service'),
-      [...readInput('istio-site'), AUTHENTICATION.istio, ...objects],
+      [...site, buildAuthentication('istio', { setsUser }), ...objects],
     ],
   };
 }
 
-function buildRoute(name: string, path = `/${name}`): Resource {
+function buildIstioRouteScenario(): Scenario {
+  const [upload] = parseGuideBlock('istio', 'ignoreUriCase').http;
+  upload.headers = { request: { set: { 'x-tenant-id': 'upstream-key' } } };
+  return buildIstioScenario(addRoutePatches, { routes: [upload] });
+}
+
+const addCombinedApi = (config: Resource): Resource =>
+  editLists(config, (own) => appendItems(own, readRecipe('Combine recipes').rateLimits));
+
+/** The combined API, with users from tokens, an access log, and a route without limits. */
+function buildIstioListScenario(): Scenario {
+  const { http } = parseGuideBlock('istio', 'ignoreUriCase');
+  return buildIstioScenario(
+    (shipped) => [
+      ...shipped.filter(({ applyTo }) => applyTo !== 'VIRTUAL_HOST'),
+      ...addCombinedApi(readListBlock('istio')),
+      ...parseGuideBlock('istio', 'disabled: true'),
+    ],
+    {
+      routes: replaceText(replaceText(http, '/upload', '/static/'), 'upload', 'static'),
+      meshConfig: parseGuideBlock('istio', 'accessLogFile'),
+      setsUser: true,
+    },
+  );
+}
+
+const THREE_MATCHES = ['/cart', '/checkout', '/'];
+
+function buildRoute(name: string, paths = [`/${name}`]): Resource {
   const backend = { group: 'gateway.envoyproxy.io', kind: 'Backend', name: 'application' };
   return {
     apiVersion: 'gateway.networking.k8s.io/v1',
@@ -163,12 +214,17 @@ function buildRoute(name: string, path = `/${name}`): Resource {
     metadata: { name, namespace: 'default' },
     spec: {
       parentRefs: [{ name: 'eg' }],
-      rules: [{ matches: [{ path: { type: 'PathPrefix', value: path } }], backendRefs: [backend] }],
+      rules: [
+        {
+          matches: paths.map((value) => ({ path: { type: 'PathPrefix', value } })),
+          backendRefs: [backend],
+        },
+      ],
     },
   };
 }
 
-function buildSite(routes: readonly Resource[]): Resource[] {
+function buildSite(routes: readonly Resource[], shopPaths = THREE_MATCHES): Resource[] {
   const encode = (name: string): string => btoa(readProjectFile(`test/protocol/tls/${name}.pem`));
   const certificate = {
     apiVersion: 'v1',
@@ -179,7 +235,7 @@ function buildSite(routes: readonly Resource[]): Resource[] {
   };
   const clientAddress = parseGuideBlock('envoy-gateway', 'ClientTrafficPolicy');
   const site = [...readInput('envoy-gateway-site'), certificate, clientAddress];
-  return [...site, buildRoute('shop', '/'), ...routes];
+  return [...site, buildRoute('shop', shopPaths), ...routes];
 }
 
 const CHART_CONFIG = {
@@ -196,38 +252,57 @@ function mergeValues(base: Resource, added: Resource): Resource {
   return { ...base, ...Object.fromEntries(merged) };
 }
 
+const PATCH_CONFIG = { ...CHART_CONFIG, extensionApis: { enableEnvoyPatchPolicy: true } };
+
 function buildPatchScenario(nameScheme: 1 | 2): Scenario {
-  const config: Resource = { ...CHART_CONFIG, extensionApis: { enableEnvoyPatchPolicy: true } };
+  const config: Resource = { ...PATCH_CONFIG };
   const upload = parseGuideBlock('envoy-gateway', 'name: weir-upload');
   const login = parseGuideBlock('envoy-gateway', 'name: weir-login');
+  const signin = buildAddressPatch('envoy-gateway', 'signin', ROUTE_RECIPES.signin);
   if (nameScheme === 2) {
     config.runtimeFlags = { enabled: ['XDSNameSchemeV2'] };
-    for (const { spec } of [upload, login])
+    for (const { spec } of [upload, login, signin])
       for (const patch of spec.jsonPatches) {
         const isHttps = patch.name.endsWith('https');
         if (patch.type.endsWith('Listener')) patch.name = isHttps ? 'tcp-443' : 'tcp-80';
         else if (!isHttps) patch.name = 'http-80';
       }
   }
-  const signin = adaptLoginPatch(login, 'signin');
-  // The listeners already have the filters.
-  signin.spec.jsonPatches = signin.spec.jsonPatches.filter(
-    ({ type }: Resource) => !type.endsWith('Listener'),
-  );
-  const security = parseGuideBlock('envoy-gateway', 'kind: SecurityPolicy');
-  Object.assign(security.spec, AUTHENTICATION['envoy-gateway'].spec);
+  const security = parseGuideBlock('envoy-gateway', 'allowOrigins');
+  Object.assign(security.spec, buildAuthentication('envoy-gateway').spec);
   const uploadRoute = buildRoute('upload');
+  Object.assign(uploadRoute.spec.rules[0], parseGuideBlock('envoy-gateway', 'matches:'));
   const requestHeaderModifier = { set: [{ name: 'x-tenant-id', value: 'upstream-key' }] };
   uploadRoute.spec.rules[0].filters = [{ type: 'RequestHeaderModifier', requestHeaderModifier }];
   const resources = [
-    ...buildSite([buildRoute('login'), buildRoute('signin'), uploadRoute]),
+    ...buildSite([buildRoute('signin'), uploadRoute], ['/']),
     security,
-    ...readObjects(MANIFESTS['envoy-gateway']).filter(({ kind }) => kind === 'EnvoyPatchPolicy'),
+    ...readShippedPatches('envoy-gateway'),
     upload,
     login,
     signin,
   ];
   return { gateway: 'envoy-gateway', files: [[config], resources] };
+}
+
+/** The same site as in buildIstioListScenario. */
+function buildPatchListScenario(): Scenario {
+  const gateway = 'envoy-gateway';
+  const site = buildSite([buildRoute('static', ['/static/'])]);
+  const [infrastructure = ''] =
+    /infrastructure: [^`]+/.exec(readProjectFile(`docs/getting-started/${gateway}.md`)) ?? [];
+  Object.assign(site.find(({ kind }) => kind === 'Gateway').spec, parse(infrastructure));
+  const unlimited = copyRoutePatch(gateway, 'static');
+  for (const { operation } of unlimited.spec.jsonPatches)
+    Object.assign(operation, parseGuideBlock(gateway, 'disabled: true'));
+  const resources = [
+    ...site,
+    parseGuideBlock(gateway, 'kind: EnvoyProxy'),
+    buildAuthentication(gateway, { setsUser: true }),
+    ...addCombinedApi(readShippedPatches(gateway)),
+    unlimited,
+  ];
+  return { gateway, files: [[PATCH_CONFIG], resources] };
 }
 
 export const MANY_HEADERS = Array.from({ length: 64 }, (_, index) => `x-header-${index}`);
@@ -242,6 +317,7 @@ function buildPolicyScenario(): Scenario {
   const headers = MANY_HEADERS.map((name) => ({ name, type: 'Distinct' }));
   const rulesByPath = {
     ...readInput('policy-rules')[0],
+    everyday: parseGuideBlock('envoy-gateway', 'invert: true').rules,
     'many-headers': [{ clientSelectors: [{ headers }], limit: { requests: 2, unit: 'Year' } }],
   };
   const listRoutes = (name: string): string[] =>
@@ -260,16 +336,19 @@ function buildPolicyScenario(): Scenario {
   // One listener is enough for these routes, and keeps the recording small.
   const routes = Object.keys(rulesByPath)
     .flatMap(listRoutes)
-    .map((name) => buildRoute(name));
+    .map((name) => buildRoute(name, name === 'everyday' ? ['/cart', '/'] : undefined));
+  routes.find(({ metadata }) => metadata.name === 'everyday').spec.hostnames = ['everyday.example'];
   for (const { spec } of routes) spec.parentRefs[0].sectionName = 'http';
   const resources = [...buildSite(routes), guidePolicy, ...policies];
   return { gateway: 'envoy-gateway', files: [[config], resources] };
 }
 
 export const SCENARIOS = {
-  istio: () => buildIstioScenario(addRoutePatches),
+  istio: buildIstioRouteScenario,
+  'istio-list': buildIstioListScenario,
   'istio-tokens': () => buildIstioScenario(addTokenPatches),
   'envoy-gateway-policies': buildPolicyScenario,
+  'envoy-gateway-list': buildPatchListScenario,
   'envoy-gateway-patch': () => buildPatchScenario(1),
   'envoy-gateway-patch-v2': () => buildPatchScenario(2),
 };

@@ -38,6 +38,7 @@ import { ensureTimeInWindow } from '../../support/window.ts';
 import { buildRecipeFiles, CALLS, startEnvoyFixture, waitForReport } from '../envoy/fixture.ts';
 
 const ADDRESSES = 'guides/ip-addresses.md';
+const NOTES = 'reference/address-limits.md';
 const CUSTOMERS = 'guides/customer-limits.md';
 const TOKENS = 'guides/llm-tokens.md';
 
@@ -75,7 +76,17 @@ const TWO_HOPS: Setup = {
 const EXEMPT_PROXY: Setup = {
   ...LOGINS,
   domain: 'exempt-proxy',
-  limits: LOGINS.limits.replace('10.0.0.0/8', '127.0.0.0/8'),
+  limits:
+    LOGINS.limits +
+    readCodeBlock(NOTES, 'cidr')
+      .replace('10.0', '127.0')
+      .replaceAll(/^(?=.)/gm, '      '),
+};
+const PROXY_PROTOCOL: Setup = {
+  ...LOGINS,
+  domain: 'proxy-protocol',
+  adaptListener: (listener) =>
+    Object.assign(listener, parse(readCodeBlock(NOTES, 'listener_filters'))),
 };
 /** It keeps the page's domain, which the page's command names. */
 const LOCKOUT: Setup = {
@@ -121,6 +132,7 @@ const SETUPS = [
   ONE_HOP,
   TWO_HOPS,
   EXEMPT_PROXY,
+  PROXY_PROTOCOL,
   LOCKOUT,
   CONNECTIONS,
   AUTH_SERVICE,
@@ -277,6 +289,19 @@ describeWithEnvoy('the address and customer guides', (envoyPath) => {
     expect(await send(EXEMPT_PROXY, 6, '/login', forwardedFor('192.0.2.7'))).toEqual(
       repeat(6, 200),
     );
+  });
+
+  test('with the PROXY protocol, each client has its own counter', async () => {
+    const { port } = new URL(envoy.urls.get(PROXY_PROTOCOL.domain) as string);
+    const statuses: number[] = [];
+    for (const address of [...repeat(6, '192.0.2.7'), '192.0.2.8']) {
+      const socket = connect(Number(port), '127.0.0.1');
+      socket.write(`PROXY TCP4 ${address} 127.0.0.1 1000 ${port}\r\n`);
+      socket.write('GET /login HTTP/1.1\r\nhost: shop.example\r\n\r\n');
+      statuses.push(Number(String(await once(socket, 'data')).split(' ')[1]));
+      socket.destroy();
+    }
+    expect(statuses).toEqual([...allowedThenRejected(5), 200]);
   });
 
   test('lifting a lockout gives the address 5 new attempts', async () => {

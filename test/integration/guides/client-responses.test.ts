@@ -1,20 +1,21 @@
 /** Runs the examples of docs/guides/client-responses.md as printed, with Envoy, Redis and curl. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { CLI_SCRIPT } from '../../support/cli-script.ts';
-import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.ts';
-import { readLimitsFiles } from '../../support/docs/limits-page.ts';
+import { parseAssignments } from '../../support/docs/code-blocks.ts';
+import { findRecipe, readLimitsFiles } from '../../support/docs/limits-page.ts';
 import { readShellBlocks, runShell } from '../../support/docs/page-shell.ts';
 import { runInProject } from '../../support/docs/project.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
-import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
+import { configureFilter, useRecipes } from '../../support/servers/adapt-bootstrap.ts';
 import { readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { buildRecipeFiles, startEnvoyFixture } from '../envoy/fixture.ts';
+import { buildRecipeFiles, startEnvoyFixture, YEARLY_LIMITS } from '../envoy/fixture.ts';
 
 const PAGE = 'docs/guides/client-responses.md';
-const ROUTES = readCodeBlock('guides/client-responses.md', 'routes:');
+const PER_USER = findRecipe('Limit per user').envoy;
 const SETTINGS = parseAssignments(readShellBlocks(PAGE).join(''));
 /** Longer than the examples' requests take. Every window of the page ends on the hour. */
 const ROOM_SECONDS = 60;
@@ -24,7 +25,7 @@ const DOMAINS = ['remaining', 'body', 'shop'];
 const EXAMPLES = readLimitsFiles(PAGE).map((example, index) => ({
   ...example,
   domain: DOMAINS[index] as string,
-  envoy: ROUTES,
+  envoy: PER_USER,
 }));
 
 /** Each `console` block runs against the nearest limits file above it. */
@@ -49,7 +50,7 @@ const normalize = (output: string): string =>
 
 test.each(EXAMPLES)('$title passes the strict Envoy check', async ({ limits }) => {
   const bootstrap = readBootstrap('basic.yaml');
-  useRecipes(bootstrap, [{ domain: 'shop', envoy: ROUTES }]);
+  useRecipes(bootstrap, [{ domain: 'shop', envoy: PER_USER }]);
   const files = { 'limits/shop.yaml': limits, 'envoy.json': JSON.stringify(bootstrap) };
   const { code, printed } = await runInProject(
     ['check', 'limits', '--envoy', 'envoy.json', '--strict'],
@@ -115,5 +116,18 @@ describeWithEnvoy('the client responses guide', (envoyPath) => {
     const afterWarning = await send('shop', 'acme');
     expect(afterWarning.status).toBe(200);
     expect(afterWarning.headers).not.toHaveProperty('x-ratelimit-near');
+  });
+
+  test('a 503 keeps retry-after and the body', async () => {
+    const [setting = ''] = /rate_limited_status: [^`]+/.exec(readFileSync(PAGE, 'utf8')) ?? [];
+    await using fixture = await startEnvoyFixture({
+      envoyPath,
+      files: YEARLY_LIMITS,
+      adapt: (bootstrap) => configureFilter(bootstrap, parse(setting)),
+    });
+    const ann = { 'x-user-id': 'ann' };
+    expect(await fixture.envoy.statuses(4, '/', ann)).toEqual([200, 200, 200, 503]);
+    const { headers, body } = await fixture.envoy.get('/', ann);
+    expect(JSON.parse(body).retry_after).toBe(Number(headers.get('retry-after')));
   });
 });

@@ -95,7 +95,7 @@ describe('staging and production', () => {
 
   test('the directories differ as shown, and each fits the linked route', async () => {
     await expectDocumentedRun(PAGE, 'weir diff', files, 0);
-    const routes = readCodeBlock('guides/client-responses.md', 'routes:');
+    const routes = readCodeBlock('getting-started/envoy.md', 'routes:');
     for (const { LIMITS_DIRECTORY = '' } of [production, staging])
       await expectStrictCheck(LIMITS_DIRECTORY, files, routes);
     expect((await runInProject(['check', 'limits'], files)).printed[0]).toContain(

@@ -45,12 +45,13 @@ const operator = new Operator({
   replacement: [PUBLISHED_CHART, programs.chart],
 });
 
-/** Applies the guide's policy to another route, with a daily limit. */
+/** Applies the guide's policy to another route, with a daily limit. It is not shared, so that both kinds of rule run. */
 function limitRoute(name: string, requests: number): Promise<string> {
   const policy = parse(POLICY);
   policy.metadata.name = name;
   policy.spec.targetRefs[0].name = name;
-  policy.spec.rateLimit.global.rules[0].limit = { requests, unit: 'Day' };
+  const limit = { requests, unit: 'Day' };
+  Object.assign(policy.spec.rateLimit.global.rules[0], { limit, shared: undefined });
   return operator.run('kubectl apply -f -', JSON.stringify(policy));
 }
 

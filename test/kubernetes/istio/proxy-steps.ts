@@ -3,9 +3,11 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import {
+  buildAddressPatch,
   buildProxyConfig,
   findGuideBlock,
   type Resource,
+  ROUTE_RECIPES,
 } from '../../integration/gateways/scenarios.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { until } from '../cluster.ts';
@@ -105,7 +107,9 @@ export async function limitGatewayApi(mesh: Mesh): Promise<number[]> {
   await mesh.waitForPods(namespace, label, (pods) => pods.length === 1);
   assert((await mesh.follow('--show-labels')).includes(label.replace(': ', '=')));
   const filter = buildEnvoyFilter(GATEWAY_API, ADDRESS);
-  filter.spec.configPatches.at(-1).match.routeConfiguration.vhost.route.name = 'shop.login.0';
+  // The login item moves to a route, to test the name that Istio gives an HTTPRoute's rule.
+  filter.spec.configPatches.at(-2).patch.value.typed_config.rate_limits = [];
+  filter.spec.configPatches.push(buildAddressPatch('istio', 'shop.login.0', ROUTE_RECIPES.login));
   await mesh.applyFilter(filter);
   await mesh.annotate(GATEWAY_API, 'gateways.gateway.networking.k8s.io/api');
   const url = await mesh.run(

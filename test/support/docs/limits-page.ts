@@ -55,18 +55,6 @@ function parseExamples(page: string): Example[] {
 
 export const listLimitsExamples = (): Example[] => parseExamples(LIMITS_PAGE);
 
-/** The lines that start every recipe's limits file. Some recipes print them. */
-const SHARED_DEFAULTS = /^## Shared defaults\n[^]*?^```yaml\n([^`]+)```/m.exec(
-  RECIPES_PAGE,
-)?.[1] as string;
-
-const parseRecipes = (page: string): Example[] =>
-  parseExamples(page).map((recipe) =>
-    recipe.limits.includes(`\n${SHARED_DEFAULTS}`)
-      ? recipe
-      : { ...recipe, limits: SHARED_DEFAULTS + recipe.limits },
-  );
-
 /** Returns the Envoy configuration `base`, with the keys of `changes` replaced at any depth. */
 function replaceKeys(base: string, changes: string): string {
   const values = parse(changes);
@@ -76,16 +64,18 @@ function replaceKeys(base: string, changes: string): string {
 
 /** Only the first recipe has a whole Envoy configuration. The others show the keys that they replace. */
 export function listLlmRecipes(): Example[] {
-  const [first, ...others] = parseRecipes(LLM_PAGE) as [Example, ...Example[]];
+  const [first, ...others] = parseExamples(LLM_PAGE) as [Example, ...Example[]];
   return [
     first,
     ...others.map((recipe) => ({ ...recipe, envoy: replaceKeys(first.envoy, recipe.envoy) })),
   ];
 }
 
+export const listEverydayLimits = (): Example[] => parseExamples(EVERYDAY_PAGE);
+
 export const listRecipes = (): Example[] => [
-  ...parseExamples(EVERYDAY_PAGE),
-  ...[RECIPES_PAGE, IP_PAGE].flatMap(parseRecipes),
+  ...listEverydayLimits(),
+  ...[RECIPES_PAGE, IP_PAGE].flatMap(parseExamples),
   ...listLlmRecipes(),
 ];
 

@@ -6,7 +6,7 @@ import { LOCAL_JWKS } from '../clients/jwt.ts';
 import { readCodeBlock } from '../docs/code-blocks.ts';
 import { type Bootstrap, listHttpFilters, readBootstrap } from './envoy-bootstrap.ts';
 
-const FILTER = 'envoy.filters.http.ratelimit';
+export const FILTER = 'envoy.filters.http.ratelimit';
 export const CORS_FILTER = 'envoy.filters.http.cors';
 export const ADDRESS_FILTER = `${FILTER}/address`;
 
@@ -32,11 +32,11 @@ function prependFilters(listener: Listener, added: ReturnType<typeof listHttpFil
 }
 
 /** Adds the filter of docs/guides/ip-addresses.md, with the domain and the timeout of the listener's other filter. */
-function addAddressFilter(listener: Listener): void {
+function addAddressFilter(listener: Listener, rate_limits: readonly unknown[] = []): void {
   const filters = getHttpFilters(listener);
   const { domain, timeout } = filters.find(({ name }) => name === FILTER)?.typed_config ?? {};
   const [filter] = parse(readCodeBlock('guides/ip-addresses.md', 'http_filters:')).http_filters;
-  Object.assign(filter.typed_config, { domain, timeout });
+  Object.assign(filter.typed_config, { domain, timeout, rate_limits });
   prependFilters(listener, [filter]);
 }
 
@@ -57,19 +57,29 @@ function addUsageFilter(listener: Listener): void {
   listener.filter_chains[0]?.filters[0]?.typed_config.http_filters.splice(-1, 0, ...lua);
 }
 
-/** Replaces the `routes` or `virtual_hosts` of a listener of envoy/basic.yaml, and adds the recipe's other keys. */
+/** Parses a recipe's Envoy block. A list for another filter gets that filter's name as its key. */
+export const parseRecipeConfig = (envoyYaml: string): ReturnType<typeof parse> =>
+  parse(envoyYaml.replace(/^rate_limits: # In the filter (\S+)\.$/m, '$1:'));
+
+/** Edits a listener of envoy/basic.yaml as "Try a recipe" says. */
 export function applyRecipe(listener: Listener, envoyYaml: string): void {
   const {
-    routes,
+    rate_limits: items,
+    [ADDRESS_FILTER]: addressItems,
+    routes = [],
     virtual_hosts,
     http_filters = [],
     ...settings
-  } = parse(envoyYaml.replace('{ filename: jwks.json }', JSON.stringify(LOCAL_JWKS)));
-  Object.assign(getConnectionConfig(listener), settings);
+  } = parseRecipeConfig(envoyYaml.replace('{ filename: jwks.json }', JSON.stringify(LOCAL_JWKS)));
+  const { route_config } = Object.assign(getConnectionConfig(listener), settings);
   prependFilters(listener, http_filters);
   if (envoyYaml.includes('token.usage')) addUsageFilter(listener);
-  if (envoyYaml.includes(ADDRESS_FILTER)) addAddressFilter(listener);
-  const { route_config } = getConnectionConfig(listener);
+  if (envoyYaml.includes(ADDRESS_FILTER)) addAddressFilter(listener, addressItems);
+  const [host] = route_config.virtual_hosts;
   if (virtual_hosts !== undefined) route_config.virtual_hosts = virtual_hosts;
-  else Object.assign(route_config.virtual_hosts[0] as object, { routes });
+  else if (items === undefined && addressItems === undefined) host.routes = routes;
+  else {
+    host.routes[0].typed_per_filter_config[FILTER].rate_limits = items ?? [];
+    host.routes.unshift(...routes);
+  }
 }

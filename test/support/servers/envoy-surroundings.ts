@@ -11,6 +11,7 @@ import {
 /** The headers that the recipes expect from authentication. Each comes from the token's claim of the same name. */
 export const IDENTITY_HEADERS = [
   'x-user-id',
+  'x-api-key-id',
   'x-customer',
   'x-plan',
   'x-tenant-id',

@@ -2,19 +2,27 @@
 import { parse, stringify } from 'yaml';
 import { buildBearer } from '../../../support/clients/jwt.ts';
 import { readCodeBlock } from '../../../support/docs/code-blocks.ts';
+import {
+  appendItems,
+  appendLimits,
+  type Configuration,
+  combineRecipes,
+  editLists,
+} from '../../../support/docs/combine-recipes.ts';
 import { findRecipe } from '../../../support/docs/limits-page.ts';
 import { lengthenTimeouts, readBootstrap } from '../../../support/servers/envoy-bootstrap.ts';
 import {
   ADDRESS_FILTER,
   CORS_FILTER,
   cloneListener,
+  FILTER,
   getConnectionConfig,
   type Listener,
+  parseRecipeConfig,
 } from '../../../support/servers/envoy-listeners.ts';
 import { addAuthentication } from '../../../support/servers/envoy-surroundings.ts';
 import { GENERATION_PATH } from '../../../support/servers/upstream.ts';
-import { type Resource, readProjectFile } from '../../gateways/scenarios.ts';
-import { type Configuration, combineRecipes } from './combine.ts';
+import { type Resource, readObjects, readProjectFile } from '../../gateways/scenarios.ts';
 
 /** Identical requests, of which `allowed` pass. The next one is rejected, unless `hasRoomLeft`. */
 export interface Step {
@@ -37,7 +45,7 @@ export interface Adaptation extends Configuration {
   readonly steps: readonly Step[];
 }
 
-const FILTER = 'envoy.filters.http.ratelimit';
+const EVERYDAY = 'guides/everyday-limits.md';
 const ANN = { 'x-user-id': 'ann' };
 const BOB = { 'x-user-id': 'bob' };
 const fromAddress = (address: string) => ({ 'x-forwarded-for': address });
@@ -83,25 +91,63 @@ function limitEveryRoute(listener: Listener, place: 'filter' | 'virtual host'): 
   delete route.typed_per_filter_config;
 }
 
-/** Adds a limit of 5 per address, in the address filter, to "Exempt internal traffic". */
+/** Adds a limit per address, in the address filter, to "Exempt internal traffic". */
 function exemptFromAddressFilter(): Configuration {
-  const { envoy, limits } = findRecipe('Exempt internal traffic');
-  const { routes } = parse(envoy);
-  const [health, other] = routes.map((route: Resource) => route.typed_per_filter_config);
-  health[ADDRESS_FILTER] = health[FILTER];
-  const perAddress = { actions: [{ masked_remote_address: { v6_prefix_mask_len: 64 } }] };
-  other[ADDRESS_FILTER] = { ...other[FILTER], rate_limits: [perAddress] };
-  const file = parse(limits);
-  const { cidr } = file.descriptors.at(-1);
-  const key = 'masked_remote_address';
-  file.descriptors.push(
-    { key, rate_limit: { unit: 'minute', requests_per_unit: 5 } },
-    { key, cidr, rate_limit: { unlimited: true } },
+  const { envoy, limits } = combineRecipes(
+    'Exempt internal traffic',
+    'Limit each address on every path',
   );
-  return { envoy: stringify({ routes }), limits: stringify(file) };
+  const config = parse(envoy);
+  config[ADDRESS_FILTER].push(...getItems(config.virtual_hosts[0]).slice(-2));
+  const file = parse(limits);
+  file.descriptors.at(-1).rate_limit.name = 'per-address';
+  file.descriptors.at(-2).rate_limit.replaces.push({ name: 'per-address' });
+  return { envoy: stringify(config), limits: stringify(file) };
 }
 
-/** Replaces the listener's configuration with the starter's, and adds three routes as its page says. */
+function exemptNetworkFromLogins(): Configuration {
+  const { envoy, limits } = findRecipe('Limit per IP address');
+  const file = parse(limits);
+  file.descriptors[0].descriptors.push(
+    ...parse(readCodeBlock('reference/address-limits.md', 'cidr')),
+  );
+  return { envoy, limits: stringify(file) };
+}
+
+/** Gives a recipe descriptors of its own, which start with `meter`. */
+function separateDescriptors(title: string): Configuration {
+  const { envoy, limits } = findRecipe(title);
+  const meter = { generic_key: { descriptor_key: 'meter', descriptor_value: 'own' } };
+  const config = stringify(parseRecipeConfig(envoy), (key, value) =>
+    key === 'actions' ? [meter, ...value] : value,
+  );
+  const { descriptors, ...file } = parse(limits);
+  return {
+    envoy: config,
+    limits: stringify({ ...file, descriptors: [{ key: 'meter', value: 'own', descriptors }] }),
+  };
+}
+
+/** Gives `acme` a copy of the rule for `key`, with a limit of 30. */
+function addPartner({ envoy, limits }: Configuration, key: string): Configuration {
+  const file = parse(limits);
+  const general = file.descriptors.find((rule: Resource) => rule.key === key);
+  const rate_limit = { ...general.rate_limit, requests_per_unit: 30 };
+  file.descriptors.push({ ...general, value: 'acme', rate_limit });
+  return { envoy, limits: stringify(file) };
+}
+
+/** Adds a recipe to a configuration in which each route has its own list. */
+function extendReleasedExample(title: string): Configuration {
+  const [routes, file] = readObjects('test/integration/envoy/adapted-recipes/combined-0.13.0.yaml');
+  const { envoy, limits } = findRecipe(title);
+  return {
+    envoy: stringify(editLists(routes, (own) => appendItems(own, parse(envoy).rate_limits))),
+    limits: stringify(appendLimits(file, parse(limits))),
+  };
+}
+
+/** Replaces the listener's configuration with the starter's, and adds a recipe and three routes as its page says. */
 function extendStarter(listener: Listener): void {
   const [starter] = lengthenTimeouts(readBootstrap('starter.yaml')).static_resources.listeners;
   listener.filter_chains = cloneListener(
@@ -111,10 +157,11 @@ function extendStarter(listener: Listener): void {
   const routes = getRoutes(listener);
   const [login] = routes;
   const { [ADDRESS_FILTER]: _, ...disabled } = login.typed_per_filter_config;
-  const [checkout] = parse(findRecipe('Limit per route').envoy).routes;
-  getItems(checkout).push(...getFilter(listener, FILTER).rate_limits);
+  const items = getFilter(listener, FILTER).rate_limits;
+  items.push(...parse(findRecipe('Limit per route').envoy).rate_limits);
+  const [own] = parse(readCodeBlock('getting-started/envoy.md', 'routes:')).routes;
   routes.unshift(
-    checkout,
+    { ...editLists(own, () => items), match: { prefix: '/checkout' } },
     { ...login, match: { path: '/help' }, typed_per_filter_config: disabled },
     { match: { prefix: '/cart' }, route: login.route },
   );
@@ -126,14 +173,17 @@ function buildStarterLimits(): string {
   return stringify({ ...file, domain: 'shop' });
 }
 
+const PER_KEY = findRecipe('Limit per API key, and more strictly on one path');
+const ANONYMOUS = 'Limit anonymous clients by address and signed-in ones by user';
+const PER_ROUTE = findRecipe('Limit per route');
 const PROMPT = { path: GENERATION_PATH, headers: ANN, isReported: true } as const;
 const SLOTS = { headers: { 'x-tenant-id': 'acme' }, allowed: 20, isHeld: true } as const;
 const FAILURES = { headers: { ...ANN, 'x-answer': '503' }, status: 503, isReported: true } as const;
 
 export const ADAPTATIONS: readonly Adaptation[] = [
   {
-    follows: ['combine this recipe with the previous one'],
-    ...combineRecipes('Limit failed logins', 'Limit per IP address'),
+    follows: ['combine this recipe with the previous one', "Repeat your list's items"],
+    ...combineRecipes('Limit failed logins', exemptNetworkFromLogins()),
     steps: [
       { path: '/login', headers: fromAddress('192.0.2.1'), allowed: 5 },
       guessPasswords('/login/', '192.0.2.2'),
@@ -144,11 +194,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     ],
   },
   {
-    follows: [
-      "Merge the recipes' limits files",
-      'including those of any recipe for /',
-      'move existing items into this list',
-    ],
+    follows: ['move existing items into this list'],
     ...lowerLimits(combineRecipes('Limit per user', 'Limit per route')),
     steps: [
       { path: '/checkout', headers: ANN, allowed: 3 },
@@ -159,7 +205,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     ],
   },
   {
-    follows: ['or add a concurrency limit', 'put all their rules in one such filter'],
+    follows: ['or add a concurrency limit', 'Put all their rules in one such filter'],
     ...combineRecipes('Charge after the response', 'Concurrency limit'),
     steps: [{ ...PROMPT, headers: { ...ANN, ...SLOTS.headers }, allowed: 6 }, SLOTS],
   },
@@ -188,11 +234,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
   },
   ...(['filter', 'virtual host'] as const).map(
     (place): Adaptation => ({
-      follows: [
-        place === 'filter'
-          ? 'also turns off any rate_limits of the virtual host or the filter'
-          : "patch it with that recipe's FilterConfig",
-      ],
+      follows: ['also turns off any rate_limits of the virtual host or the filter'],
       ...lowerLimits(findRecipe('Turn limiting off for one route')),
       adaptListener: (listener) => limitEveryRoute(listener, place),
       steps: [
@@ -202,10 +244,10 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     }),
   ),
   {
-    follows: ['Disable that filter on /healthz too, and add an unlimited rule'],
-    ...exemptFromAddressFilter(),
+    follows: ['repeat the last two items in its list'],
+    ...lowerLimits(exemptFromAddressFilter()),
     steps: [
-      { headers: fromAddress('192.0.2.1'), allowed: 5 },
+      { headers: fromAddress('192.0.2.1'), allowed: 3 },
       { path: '/healthz', headers: fromAddress('192.0.2.1'), allowed: 6, hasRoomLeft: true },
       { headers: fromAddress('10.0.0.1'), allowed: 6, hasRoomLeft: true },
     ],
@@ -221,7 +263,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     steps: [{ ...PROMPT, allowed: 3 }],
   },
   {
-    follows: ["Replace the filter's rate_limits"],
+    follows: ['the list is in its filter'],
     ...findRecipe('Concurrency limit'),
     adaptListener: moveItemsToFilter,
     // The second step needs the slots that the first has released.
@@ -243,6 +285,84 @@ export const ADAPTATIONS: readonly Adaptation[] = [
       { path: '/cart', headers: { 'x-api-key': 'demo-key-2' }, allowed: 3 },
       // The last two steps have used up the address's limit.
       { path: '/checkout', allowed: 0 },
+    ],
+  },
+  {
+    follows: ['if any route has one, append the items there too'],
+    ...lowerLimits(extendReleasedExample('Throttle a crawler by its User-Agent')),
+    steps: [
+      { path: '/checkout', headers: { 'user-agent': 'GPTBot' }, allowed: 10 },
+      { path: '/cart', headers: { 'user-agent': 'GPTBot' }, allowed: 0 },
+      { path: '/cart', headers: ANN, allowed: 3 },
+      { path: '/checkout', headers: ANN, allowed: 0 },
+      { path: '/checkout', allowed: 10 },
+    ],
+  },
+  {
+    follows: ['copy your whole general rule'],
+    ...addPartner(lowerLimits(findRecipe(ANONYMOUS)), 'user'),
+    steps: [{ headers: { 'x-user-id': 'acme' }, allowed: 30 }],
+  },
+  {
+    follows: ['Repeat each addition to the general rule'],
+    ...addPartner(lowerLimits(PER_KEY), 'api_key'),
+    steps: [
+      { path: '/export', headers: { 'x-api-key-id': 'acme' }, allowed: 10 },
+      { headers: { 'x-api-key-id': 'acme' }, allowed: 20 },
+    ],
+  },
+  {
+    follows: ['Separate their descriptors'],
+    ...combineRecipes(ANONYMOUS, separateDescriptors('Limit each address on every path')),
+    // The address filter has counted the rejected request too.
+    steps: [{ allowed: 20 }, { headers: ANN, allowed: 79 }],
+  },
+  {
+    follows: ['This filter responds with 401 to an unknown key'],
+    envoy: PER_KEY.envoy + readCodeBlock('guides/recipes.md', 'api_key_auth'),
+    limits: PER_KEY.limits,
+    steps: [
+      { headers: { 'x-api-key': 'wrong' }, allowed: 1, status: 401, hasRoomLeft: true },
+      { path: '/export', headers: { 'x-api-key': 'demo-key-1' }, allowed: 10 },
+      { headers: { 'x-api-key': 'demo-key-1', 'x-api-key-id': 'forged' }, allowed: 90 },
+      { path: '/export', headers: { 'x-api-key': 'demo-key-2' }, allowed: 10 },
+    ],
+  },
+  {
+    follows: ['replace prefix: /checkout with exact: /shop.Orders/Get'],
+    envoy: PER_ROUTE.envoy.replace('prefix: /checkout', 'exact: /shop.Orders/Get'),
+    limits: PER_ROUTE.limits,
+    steps: [
+      { path: '/shop.Orders/Get', allowed: 20 },
+      { path: '/shop.Orders/GetStatus', allowed: 1, hasRoomLeft: true },
+    ],
+  },
+  {
+    follows: ['append any of these items'],
+    ...combineRecipes({
+      envoy: readCodeBlock(EVERYDAY, 'cf-ipcountry'),
+      limits: `domain: shop\n${readCodeBlock(EVERYDAY, 'key: country\n')}`,
+    }),
+    adaptListener(listener) {
+      const routes = getRoutes(listener);
+      for (const name of ['cart', 'help'])
+        routes.unshift({ ...routes[0], name, match: { prefix: `/${name}` } });
+    },
+    steps: [
+      { headers: { 'cf-ipcountry': 'NO' }, allowed: 50 },
+      { headers: { 'cf-ipcountry': 'SE' }, allowed: 1, hasRoomLeft: true },
+      { path: '/search?q=1', headers: ANN, allowed: 10 },
+      { path: '/Report.pdf', headers: ANN, allowed: 0 },
+      { path: '/cart', headers: ANN, allowed: 30 },
+      { path: '/help', headers: ANN, allowed: 30 },
+      { path: '/cart', headers: BOB, allowed: 1, hasRoomLeft: true },
+      { path: '/cart', headers: { ...ANN, 'x-role': 'member' }, allowed: 0 },
+      {
+        path: '/export',
+        headers: { ...ANN, 'x-role': 'admin', 'cf-ipcountry': 'NO' },
+        allowed: 31,
+        hasRoomLeft: true,
+      },
     ],
   },
 ];

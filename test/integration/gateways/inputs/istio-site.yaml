@@ -21,15 +21,10 @@ spec:
   hosts: [shop.example, api.example]
   gateways: [shop]
   http:
-    - name: login
-      match: [{ uri: { prefix: /login } }]
-      route: &application [{ destination: { host: shop.shop.svc.cluster.local } }]
     - name: signin
       match: [{ name: page, uri: { prefix: /signin } }]
-      route: *application
-    - name: upload
-      match: [{ uri: { prefix: /upload } }]
-      headers: { request: { set: { x-tenant-id: upstream-key } } }
+      route: &application [{ destination: { host: shop.shop.svc.cluster.local } }]
+    - match: [{ uri: { prefix: /cart } }, { uri: { prefix: /checkout } }]
       route: *application
     - route: *application
 ---
