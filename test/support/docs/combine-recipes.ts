@@ -90,8 +90,11 @@ export function combineRecipes(...sources: (string | Configuration)[]): Configur
   const configs: Node[] = recipes.map(({ envoy }) => parseRecipeConfig(envoy));
   const collectItems = (key: string): Node[] =>
     configs.reduce((all, config) => appendItems(all, config[key]), []);
-  const collect = (lists: Node[][], key: string): Node[] =>
-    lists.reduce((all, list = []) => append(all, list, (node) => node[key], mergeDeeply), []);
+  const collect = (lists: (Node[] | undefined)[], key: string): Node[] =>
+    lists.reduce<Node[]>(
+      (all, list = []) => append(all, list, (node) => node[key], mergeDeeply),
+      [],
+    );
 
   const [items, addressItems] = [collectItems('rate_limits'), collectItems(ADDRESS_FILTER)];
   const [host] = editLists(readListBlock('envoy'), () => items).virtual_hosts;
