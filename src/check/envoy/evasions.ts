@@ -14,16 +14,16 @@ const ADDRESS_ADVICE =
 const HEADER_EVASIONS: ReadonlyMap<string, string> = new Map([
   [
     ':path',
-    ':path includes the query string, so adding ?x=1 misses an exact value or gets a new counter. Use a generic_key on a route of its own',
+    ':path includes the query string, so adding ?x=1 misses an exact value or gets a new counter. Use header_value_match with a prefix: docs/guides/everyday-limits.md#limit-per-route',
   ],
   [
     ':authority',
-    ':authority keeps its case and port, so another spelling of the host evades the limit. Use a generic_key on the virtual host',
+    ':authority keeps its case and port, so another spelling of the host evades the limit. Use header_value_match with a prefix and ignore_case: docs/guides/recipes.md#limit-per-host',
   ],
 ]);
 
 /** A regular expression allows a query string if it mentions `?`, or ends with a repetition that can match one. */
-const QUERY_PATTERN = /\\\?|\[[^\]^]*\?|(?:\.|\\S|\[\^[^\]?]*\])[*+][)?$]*$/;
+const QUERY_PATTERN = /\\\?|\[[^\]^]*\?|(?:\.|\\[CS]|\[\^[^\]?]*\])[*+][)?$]*$/;
 
 const BYTE_COST = /^%(?:REQ|RESP)\(content-length\)%$|^%\w*BYTES_(?:RECEIVED|SENT)%$/i;
 
@@ -75,7 +75,7 @@ function findMatcherEvasion(item: Message): string | undefined {
       return ['exact', 'suffix'].some((kind) => strings?.has(kind) || matcher.has(`${kind}_match`));
     });
   return isDefeated
-    ? ':path includes the query string, so adding ?x=1 evades this matcher. Use a generic_key on a route of its own'
+    ? ':path includes the query string, so adding ?x=1 evades this matcher. Use a prefix, or an expression that allows a query string: docs/guides/everyday-limits.md#limit-paths-that-match-a-pattern'
     : undefined;
 }
 

@@ -443,6 +443,7 @@ test.each<Row>([
   ['an expression for one segment', sending(pathLike('/a/[^/?]+')), 'evades this matcher'],
   ['an expression with a fixed end', sending(pathLike('/a/.*/b')), 'evades this matcher'],
   ['an expression with an open end', sending(pathLike('^/a(/[^/#]+)?$'))],
+  ['an expression that ends with any bytes', sending(pathLike('/a\\C*'))],
   ['an expression that lists ?', sending(pathLike('/a[/#?]b'))],
   ['an inverted matcher', sending(matching([{ ...EXACT, invert_match: true }]))],
   ['a negated matcher', sending(matching([EXACT], false))],
