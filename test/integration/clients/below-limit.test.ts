@@ -125,7 +125,7 @@ function useGatewayBuffers(listener: Listener, { kind }: Recipe): void {
   let { per_connection_buffer_limit_bytes } = recorded;
   const { http2_protocol_options } = recorded.default_filter_chain.filters[0].typed_config;
   if (kind === 'llm' || kind === 'mcp') {
-    const { spec } = parse(readCodeBlock('getting-started/envoy-gateway.md', 'bufferLimit'));
+    const { spec } = parse(readCodeBlock('reference/gateways.md', 'bufferLimit'));
     per_connection_buffer_limit_bytes = parseMebibytes(spec.connection.bufferLimit);
     http2_protocol_options.initial_stream_window_size = parseMebibytes(
       spec.http2.initialStreamWindowSize,

@@ -34,7 +34,7 @@ const TESTED_ELSEWHERE = {
   'test/integration/clients/llm-sdks.test.ts': ["carry over the recipe's timeout"],
   // The result is envoy/basic.yaml.
   'test/docs/getting-started.system.test.ts': ['copy the health checks', 'copy use_remote_address'],
-  'test/integration/gateways/one-list.test.ts': ['merge the two rules', 'move it here'],
+  'test/integration/gateways/one-list.test.ts': ['merge the rules', 'move it here'],
 };
 
 /** Returns a page on one line, without code blocks, headings, link targets and formatting. */
@@ -47,6 +47,7 @@ function readProse(page: string): string {
 
 test('a test follows every instruction to copy, combine or move, and quotes it correctly', () => {
   const prose = PAGES.map(readProse).join(' ');
+  const notes = readProse('reference/recipe-notes');
   const quotes = [
     ...ADAPTATIONS.flatMap(({ follows }) => follows),
     ...Object.values(TESTED_ELSEWHERE).flat(),
@@ -55,7 +56,7 @@ test('a test follows every instruction to copy, combine or move, and quotes it c
     .filter(({ index }) => !quotes.some((quote) => prose.startsWith(quote, index)))
     .map(({ index }) => prose.slice(index, prose.indexOf('. ', index)));
   expect.soft(untested).toEqual([]);
-  expect(quotes.filter((quote) => !prose.includes(quote))).toEqual([]);
+  expect(quotes.filter((quote) => !(prose + notes).includes(quote))).toEqual([]);
 });
 
 interface Setup extends Pick<Adaptation, 'envoy' | 'limits' | 'adaptListener'> {

@@ -58,8 +58,7 @@ const SUMS: readonly Sum[] = [
     recipes: ['Limit per route', 'Throttle a crawler by its User-Agent'].map(findRecipe),
     outcomes: Object.entries({
       '/checkout, user-agent: GPTBot': '10 allowed, then rejected',
-      // The crawler's rejected request has counted too.
-      '/checkout': '9 allowed, then rejected',
+      '/checkout': '10 allowed, then rejected',
       '/cart, x-user-id: ann': '100 allowed, then rejected',
     }).map(([request, result]) => ({ time: '', request, result })),
   },
@@ -68,7 +67,7 @@ const SUMS: readonly Sum[] = [
 /** The samples whose result changes, because the shipped limit of 100 per user still applies. */
 const WITH_USER_LIMIT: Readonly<Record<string, string>> = {
   'x-tenant-id: bits, x-user-id: ann': 'rejected',
-  'GET /, x-user-id: ann': '78 allowed, then rejected',
+  'GET /, x-user-id: ann': '80 allowed, then rejected',
 };
 
 /** The sizes of the shipped limits. envoy/limits/basic.yaml has smaller ones for its demo, so it gets the gateways'. */
@@ -217,6 +216,8 @@ for (const platform of PLATFORMS) {
     ])('$title: invalid UTF-8 does not escape the limit', async ({ title, path }) => {
       const url = findUrl(SUMS.find((sum) => sum.title === title) as Sum);
       using client = new SampleClient(url, options);
+      // This leaves the user a few hits, so that only the full cost is rejected.
+      await client.isRejected('/, x-user-id: di');
       await client.run(`${path}, x-user-id: di`);
       const session = resources.adopt(connect(url), (own) => own.destroy());
       const user = { 'x-user-id': 'di', authorization: buildUserBearer('di') };

@@ -104,15 +104,15 @@ export function buildLimits(gateway: Gateway): Resource {
   return limits;
 }
 
+export const readIstioAddressPatches = (): Resource[] =>
+  parse(readProjectFile('k8s/gateways/istio-address-patches.yaml'));
+
 function addRoutePatches(shipped: Resource[]): Resource[] {
-  const [cors, upload, address] = ['CorsPolicy', 'weir_place', 'ratelimit/address'].map((text) =>
-    parseGuideBlock('istio', text),
-  );
   return [
     ...shipped,
-    ...cors,
-    ...upload,
-    ...address,
+    ...parseGuideBlock('istio', 'CorsPolicy'),
+    ...parseGuideBlock('istio', 'weir_place'),
+    ...readIstioAddressPatches(),
     buildAddressPatch('istio', 'signin.page', ROUTE_RECIPES.signin),
   ];
 }
@@ -257,7 +257,7 @@ const PATCH_CONFIG = { ...CHART_CONFIG, extensionApis: { enableEnvoyPatchPolicy:
 function buildPatchScenario(nameScheme: 1 | 2): Scenario {
   const config: Resource = { ...PATCH_CONFIG };
   const upload = parseGuideBlock('envoy-gateway', 'name: weir-upload');
-  const login = parseGuideBlock('envoy-gateway', 'name: weir-login');
+  const [login] = readObjects('k8s/gateways/envoy-gateway-address-patch.yaml');
   const signin = buildAddressPatch('envoy-gateway', 'signin', ROUTE_RECIPES.signin);
   if (nameScheme === 2) {
     config.runtimeFlags = { enabled: ['XDSNameSchemeV2'] };

@@ -57,7 +57,7 @@ const BUDGET = findRecipe('Charge after the response');
 
 /** Returns the first recipe's limits file with the `descriptors` of the block that contains `text`. */
 const replaceDescriptors = (text: string): string =>
-  stringify({ ...parse(LOGINS.limits), ...parse(readCodeBlock(ADDRESSES, text)) });
+  stringify({ ...parse(LOGINS.limits), ...parse(readCodeBlock(NOTES, text)) });
 
 const EVERY_PATH: Setup = { ...ADDRESS, domain: 'every-path', envoy: ADDRESS.envoy + BEHIND_PROXY };
 const SUBNET: Setup = {
@@ -99,7 +99,7 @@ const CONNECTIONS: Setup = {
   envoy: 'routes: []',
   limits: replaceDescriptors('- key: connection_from'),
   adaptListener(listener) {
-    const chain = readCodeBlock(ADDRESSES, 'tcp_proxy').replace(
+    const chain = readCodeBlock(NOTES, 'tcp_proxy').replace(
       'domain: shop',
       `domain: ${listener.name}`,
     );

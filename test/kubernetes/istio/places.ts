@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
 import {
-  findGuideBlock,
   type Resource,
   readObjects,
   readProjectFile,
@@ -35,14 +34,14 @@ export const INGRESS = readPlace('Ingress gateway');
 export const GATEWAY_API = readPlace('Gateway API gateway');
 export const SIDECAR = readPlace('[Sidecar]');
 
-/** Returns a copy of the EnvoyFilter `weir`, with the patches of the guide's blocks that contain the texts in `blocks`. */
-export function buildEnvoyFilter(place: Place, ...blocks: readonly string[]): Resource {
+/** Returns a copy of the EnvoyFilter `weir`, with more lists of patches. */
+export function buildEnvoyFilter(place: Place, ...patches: readonly Resource[][]): Resource {
   const filter = readObjects('k8s/gateways/istio.yaml').find(({ kind }) => kind === 'EnvoyFilter');
   const { metadata, spec } = filter;
   metadata.namespace = place.namespace;
   if (place !== INGRESS) metadata.name += `-${place.deployment}`;
   spec.workloadSelector.labels = parse(place.label);
-  spec.configPatches.push(...blocks.flatMap((text) => parse(findGuideBlock('istio', text))));
+  spec.configPatches.push(...structuredClone(patches.flat()));
   for (const { match } of spec.configPatches) match.context = place.context;
   return filter;
 }

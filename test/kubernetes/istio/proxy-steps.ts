@@ -8,6 +8,7 @@ import {
   findGuideBlock,
   type Resource,
   ROUTE_RECIPES,
+  readIstioAddressPatches,
 } from '../../integration/gateways/scenarios.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { until } from '../cluster.ts';
@@ -24,8 +25,8 @@ import {
 import { buildEnvoyFilter, GATEWAY_API, INGRESS, type Place, SIDECAR } from './places.ts';
 
 const SHOP = 'http://shop.example';
-/** Identify the guide's code blocks. */
-const [ADDRESS, CORS] = ['ratelimit/address', 'CorsPolicy'];
+const ADDRESS = readIstioAddressPatches();
+const CORS = parse(findGuideBlock('istio', 'CorsPolicy'));
 /** In this block, no guard stands between reading the version and the upgrade. */
 const REPLACE_ANNOTATION = "}')\n   helm upgrade";
 const ORIGIN = 'https://app.example';

@@ -70,6 +70,7 @@ const appendRules = (own: readonly Node[] = [], added: readonly Node[] = []): No
 
 /** Adds a recipe's parsed limits file to the reader's own. */
 export const appendLimits = (own: Node, added: Node): Node => ({
+  charge: 'all_or_nothing',
   ...added,
   ...own,
   descriptors: appendRules(own.descriptors, added.descriptors),
@@ -98,7 +99,9 @@ export function combineRecipes(...sources: (string | Configuration)[]): Configur
 
   const [items, addressItems] = [collectItems('rate_limits'), collectItems(ADDRESS_FILTER)];
   const [host] = editLists(readListBlock('envoy'), () => items).virtual_hosts;
-  host.routes = collect([...configs.map(({ routes }) => routes), host.routes], 'match');
+  host.routes = collect([...configs.map(({ routes }) => routes), host.routes], 'match').toSorted(
+    (a, b) => b.match.prefix.length - a.match.prefix.length,
+  );
   for (const { typed_per_filter_config: lists = {} } of host.routes) {
     for (const [filter, shared] of [
       [FILTER, items],

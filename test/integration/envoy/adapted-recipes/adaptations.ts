@@ -46,6 +46,7 @@ export interface Adaptation extends Configuration {
 }
 
 const EVERYDAY = 'guides/everyday-limits.md';
+const NOTES = 'reference/recipe-notes.md';
 const ANN = { 'x-user-id': 'ann' };
 const BOB = { 'x-user-id': 'bob' };
 const fromAddress = (address: string) => ({ 'x-forwarded-for': address });
@@ -115,17 +116,40 @@ function exemptNetworkFromLogins(): Configuration {
 }
 
 /** Gives a recipe descriptors of its own, which start with `meter`. */
-function separateDescriptors(title: string): Configuration {
+function separateDescriptors(
+  title: string,
+  meter: object = { generic_key: { descriptor_key: 'meter', descriptor_value: 'outside' } },
+): Configuration {
   const { envoy, limits } = findRecipe(title);
-  const meter = { generic_key: { descriptor_key: 'meter', descriptor_value: 'own' } };
   const config = stringify(parseRecipeConfig(envoy), (key, value) =>
     key === 'actions' ? [meter, ...value] : value,
   );
   const { descriptors, ...file } = parse(limits);
   return {
     envoy: config,
-    limits: stringify({ ...file, descriptors: [{ key: 'meter', value: 'own', descriptors }] }),
+    limits: stringify({ ...file, descriptors: [{ key: 'meter', value: 'outside', descriptors }] }),
   };
+}
+
+function exemptFromRefunds(): Configuration {
+  const { envoy, limits } = findRecipe('Refund server errors');
+  const config = parse(envoy);
+  const item = { actions: [{ remote_address: {} }] };
+  config.rate_limits.push(item, { ...item, apply_on_stream_done: true });
+  const file = parse(limits);
+  const rate_limit = { unlimited: true, replaces: [{ name: 'monthly' }] };
+  file.descriptors.push({ key: 'remote_address', cidr: ['10.0.0.0/8'], rate_limit });
+  return { envoy: stringify(config), limits: stringify(file) };
+}
+
+function admitAnonymousClients(): Configuration {
+  const block = readCodeBlock(NOTES, 'present_match');
+  const { routes: _, ...settings } = parse(block);
+  const { envoy, limits } = combineRecipes(ANONYMOUS, {
+    envoy: PER_KEY.envoy + readCodeBlock('guides/recipes.md', 'api_key_auth') + block,
+    limits: PER_KEY.limits.replace('name: per-key,', '$& replaces: [{ name: anonymous }],'),
+  });
+  return { envoy: envoy + stringify(settings), limits };
 }
 
 /** Gives `acme` a copy of the rule for `key`, with a limit of 30. */
@@ -175,7 +199,8 @@ function buildStarterLimits(): string {
 
 const PER_KEY = findRecipe('Limit per API key, and more strictly on one path');
 const ANONYMOUS = 'Limit anonymous clients by address and signed-in ones by user';
-const PER_ROUTE = findRecipe('Limit per route');
+const PATTERN = findRecipe('Limit paths that match a pattern');
+const GRPC_METHOD = String.raw`/shop\.Orders/Get(\?\C*)?`;
 const PROMPT = { path: GENERATION_PATH, headers: ANN, isReported: true } as const;
 const SLOTS = { headers: { 'x-tenant-id': 'acme' }, allowed: 20, isHeld: true } as const;
 const FAILURES = { headers: { ...ANN, 'x-answer': '503' }, status: 503, isReported: true } as const;
@@ -199,8 +224,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     steps: [
       { path: '/checkout', headers: ANN, allowed: 3 },
       { path: '/cart', headers: ANN, allowed: 0 },
-      // Ann's rejected request has counted too.
-      { path: '/checkout', allowed: 16 },
+      { path: '/checkout', allowed: 17 },
       { path: '/cart', headers: BOB, allowed: 3 },
     ],
   },
@@ -244,7 +268,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     }),
   ),
   {
-    follows: ['repeat the last two items in its list'],
+    follows: ['repeat the address and /healthz items in its list'],
     ...lowerLimits(exemptFromAddressFilter()),
     steps: [
       { headers: fromAddress('192.0.2.1'), allowed: 3 },
@@ -329,9 +353,9 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     ],
   },
   {
-    follows: ['replace prefix: /checkout with exact: /shop.Orders/Get'],
-    envoy: PER_ROUTE.envoy.replace('prefix: /checkout', 'exact: /shop.Orders/Get'),
-    limits: PER_ROUTE.limits,
+    follows: [`use the expression ${GRPC_METHOD.replace('*', '')}`],
+    envoy: PATTERN.envoy.replace(/(?<=regex: ')[^']+/, GRPC_METHOD),
+    limits: PATTERN.limits,
     steps: [
       { path: '/shop.Orders/Get', allowed: 20 },
       { path: '/shop.Orders/GetStatus', allowed: 1, hasRoomLeft: true },
@@ -363,6 +387,41 @@ export const ADAPTATIONS: readonly Adaptation[] = [
         allowed: 31,
         hasRoomLeft: true,
       },
+    ],
+  },
+  {
+    follows: ['admit anonymous clients', 'Give each limit per user, key or customer'],
+    ...admitAnonymousClients(),
+    steps: [
+      { headers: { 'x-api-key-id': 'k1' }, allowed: 20 },
+      { headers: { 'x-api-key': 'demo-key-1' }, allowed: 100 },
+    ],
+  },
+  {
+    follows: ['start both of its items with this action'],
+    ...separateDescriptors(
+      'Concurrency limit',
+      parse(readCodeBlock(NOTES, 'remote_address_match')),
+    ),
+    steps: [SLOTS, SLOTS],
+  },
+  {
+    follows: ['order all routes longest path first'],
+    ...combineRecipes('Concurrency limit', 'Limit failed logins'),
+    steps: [guessPasswords('/login', '192.0.2.1'), SLOTS],
+  },
+  {
+    follows: ["list each exemption's item a second time"],
+    ...lowerLimits(exemptFromRefunds()),
+    steps: [
+      { headers: ANN, allowed: 2, isReported: true, hasRoomLeft: true },
+      {
+        ...FAILURES,
+        headers: { ...FAILURES.headers, ...fromAddress('10.0.0.1') },
+        allowed: 4,
+        hasRoomLeft: true,
+      },
+      { headers: ANN, allowed: 1, isReported: true },
     ],
   },
 ];
