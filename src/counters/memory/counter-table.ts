@@ -22,6 +22,12 @@ export interface Counter {
   metered?: MeteredCount;
 }
 
+export interface AddedCounter {
+  readonly counter: Counter;
+  /** The `measureExcessBytes` of the counter's key. */
+  readonly excessBytes: number;
+}
+
 export type TableSize = Pick<CounterTable, 'keyCount' | 'excessBytes'>;
 
 type Counters = Map<string, Counter>;
@@ -64,13 +70,14 @@ export class CounterTable {
    * Adds a new counter. The key must not come from `slice`, because V8 would keep the whole original string in memory
    * (see `detachString`).
    */
-  add(key: string, count: number, limit: Limit): Counter {
+  add(key: string, count: number, limit: Limit): AddedCounter {
     if (this.#keyCount === SHARDING_THRESHOLD && this.#shards.length === 1) this.#split();
     const counter = { count, limit };
     this.#findShard(key).set(key, counter);
     this.#keyCount += 1;
-    this.#excessBytes += measureExcessBytes(key);
-    return counter;
+    const excessBytes = measureExcessBytes(key);
+    this.#excessBytes += excessBytes;
+    return { counter, excessBytes };
   }
 
   /** Evicts part of the next shard, and returns what it removed. The table must not be empty. */

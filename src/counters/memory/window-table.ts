@@ -7,8 +7,8 @@
 import { intern } from '../../core/intern.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { CounterName, RememberedCount } from '../../limiter/counter-store.ts';
-import { type Counter, CounterTable } from './counter-table.ts';
-import { detachString, isShortenedKey, measureExcessBytes, shortenKey } from './key.ts';
+import { type AddedCounter, type Counter, CounterTable } from './counter-table.ts';
+import { detachString, isShortenedKey, shortenKey } from './key.ts';
 
 /**
  * Clients can create scopes if a rule accepts any entry key. The number is capped, because eviction visits every
@@ -41,14 +41,10 @@ export class WindowTable {
       : table.get(shortenKey(name.suffix ?? ''));
   }
 
-  add(
-    { key, scope = '', suffix = '', limit }: RememberedCount,
-    count: number,
-  ): { counter: Counter; excessBytes: number } {
+  add({ key, scope = '', suffix = '', limit }: RememberedCount, count: number): AddedCounter {
     const table = this.#scopes.get(scope) ?? this.#createTable(scope);
     const storedKey = detachString(shortenKey(table === null ? key : suffix));
-    const counter = (table ?? this.#unscoped).add(storedKey, count, limit);
-    return { counter, excessBytes: measureExcessBytes(storedKey) };
+    return (table ?? this.#unscoped).add(storedKey, count, limit);
   }
 
   /** Finds a counter whose scope is unknown. */
