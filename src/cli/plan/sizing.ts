@@ -7,9 +7,9 @@
 import { computeHoldMs, PACED_REQUESTS_MIN } from '../../core/call-pacing.ts';
 import {
   PLACES_MAX,
+  ROSTER_SESSIONS_MAX,
   SESSIONS_MAX,
   SHARES_MAX,
-  SHARES_PER_SESSION_MAX,
 } from '../../core/rules/leased/bounds.ts';
 import { QUOTA_DEFAULTS } from '../../quota/ledger/options.ts';
 import { MEASURED_COSTS, type UnitCosts } from './measured-costs.ts';
@@ -83,9 +83,7 @@ export function recommendReplicas(fleet: Omit<FleetLoad, 'replicas'>): number {
 /** Returns the maximum number of leased counters, if every replica holds a share of each. */
 export function computeLeasedCountersMax(replicas: number): number {
   if (replicas > SESSIONS_MAX) return 0;
-  const sharesPerReplica = Math.floor(SHARES_MAX / replicas);
-  // The leader assigns places only while every replica can have a full session.
-  return sharesPerReplica >= SHARES_PER_SESSION_MAX ? PLACES_MAX : sharesPerReplica;
+  return replicas <= ROSTER_SESSIONS_MAX ? PLACES_MAX : Math.floor(SHARES_MAX / replicas);
 }
 
 function estimateReplica(fleet: FleetLoad, servers: number, costs: UnitCosts): Usage {

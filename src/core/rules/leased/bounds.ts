@@ -12,6 +12,8 @@ export const RESOURCES_MAX = 4096;
 export const SHARES_MAX = 131_072;
 /** Limits the size of a lease response, which lists all of the session's shares. */
 export const SHARES_PER_SESSION_MAX = 1024;
+/** With more sessions, the leader assigns no places, because it cannot give each session a share of every counter. */
+export const ROSTER_SESSIONS_MAX = SHARES_MAX / SHARES_PER_SESSION_MAX;
 /** The counters that a group with Redis leases. The rest of a session's shares are for counters that a reload names. */
 export const PLACES_MAX = 1000;
 /** Maximum number of counters in one usage report. Further counters wait for the next report. */

@@ -11,7 +11,7 @@
  * and the ledger can outgrow a session. Any resource may then have hits in both stores. So the leader *evicts* the
  * accounts of such a ledger to Redis, and the roster carries their counts, which the replicas add to those in Redis.
  */
-import { SHARES_MAX, SHARES_PER_SESSION_MAX } from '../../../core/rules/leased/bounds.ts';
+import { ROSTER_SESSIONS_MAX, SHARES_PER_SESSION_MAX } from '../../../core/rules/leased/bounds.ts';
 import type { Quota } from '../../../core/rules/leased/quota.ts';
 import type { Unit } from '../../../core/rules/unit.ts';
 import type { WallMs } from '../../../core/time.ts';
@@ -21,9 +21,6 @@ import type { LeaseRequest, Roster, Want } from '../message.ts';
 import type { QuotaOptions } from '../options.ts';
 import { buildMarker, type Closure, Closures, countCounters, isMarker } from './closures.ts';
 import { RosterBuilder } from './roster.ts';
-
-/** With more sessions, the ledger has too few shares to give each session one of every account. */
-const ROSTER_SESSIONS_MAX = SHARES_MAX / SHARES_PER_SESSION_MAX;
 
 export type NamedQuotas = ReadonlyMap<string, Quota>;
 
