@@ -17,7 +17,9 @@ export function buildProbedEnv(oldSpaceMib: number): Record<string, string> {
   };
 }
 
-export async function measureLiveBytes({ service: { child } }: RunningSetup): Promise<number> {
+export async function measureLiveBytes({
+  service: { child },
+}: Pick<RunningSetup, 'service'>): Promise<number> {
   const start = child.output.length;
   child.signal('SIGUSR2');
   const read = () => /live bytes: (\d+)\n/.exec(child.output.slice(start))?.[1];

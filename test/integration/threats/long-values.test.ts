@@ -19,6 +19,7 @@ import {
   listUncoveredFields,
 } from './limit-kinds.ts';
 import { expectFullCachesToFit } from './medium-values.ts';
+import { measureGrowthPerClient } from './returning-clients.ts';
 import { type RunningSetup, SETUPS, type Setup, startSetup } from './setups.ts';
 
 /** About as much as fits in Envoy's default `max_request_headers_kb`. */
@@ -33,6 +34,8 @@ const KIND_BYTES_MAX = 16_000_000;
 /** The replay ledger holds 25.6 MB of long keys, which is 426 of these values. */
 const LEDGER_VALUES = 450;
 const LEDGER_BYTES_MAX = 34_000_000;
+/** The 100,000 clients of a full replay ledger then add at most half of the chart's heap. */
+const RETURNING_CLIENT_BYTES_MAX = 1300;
 
 /** Each test sends about 100 MB, which takes minutes on an overloaded machine. */
 const TIMEOUT = { timeout: 600_000 };
@@ -83,6 +86,15 @@ test("medium values fill the caches, and fit the chart's heap", {
   const kinds = LIMIT_KINDS.filter(({ domain }) => domain === 'fixed' || domain === 'lockout');
   return expectFullCachesToFit(kinds, CHART_OLD_SPACE_MIB);
 });
+
+// The hits of the mode `open` are not replayed, but a second ledger keeps them to absorb their refunds.
+test.for(['local', 'open'])(
+  'returning clients take little more memory in failure mode %s',
+  { ...TIMEOUT, tags: 'slow' },
+  async (failureMode) => {
+    expect(await measureGrowthPerClient(failureMode)).toBeLessThan(RETURNING_CLIENT_BYTES_MAX);
+  },
+);
 
 /** Bob, an ordinary client, sends one request before the long values of each kind, and one after them. */
 async function floodEveryKind(weir: RunningSetup): Promise<void> {
