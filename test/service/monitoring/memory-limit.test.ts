@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import {
   computeCounterCapacity,
   computeMemoryLimitBytes,
+  computeReadingsCapacity,
   listMemoryWarnings,
 } from '../../../src/service/monitoring/memory-limit.ts';
 import { parseTestSettings } from '../../support/settings.ts';
@@ -52,4 +53,20 @@ test.each([
     capacity === 'unchanged' ? withoutLimit : capacity,
   );
   expect(listMemoryWarnings(settings)).toEqual(warning ? [expect.stringMatching(warning)] : []);
+});
+
+test.each([
+  [512, {}, 0.2],
+  [256, {}, 0],
+  [512, { WORKERS: '2' }, 0],
+  [1536, { WORKERS: '2' }, 0.2],
+  [512, { MEMORY_KEYS_MAX: '500000' }, 0.2],
+  [512, { MEMORY_KEYS_MAX: '100000' }, 0],
+])('in %i MiB with %j, long keys from Redis can grow to %d of the heap', (mib, env, fraction) => {
+  const limit = vi.spyOn(process, 'constrainedMemory').mockReturnValue(mib * MIB);
+  onTestFinished(() => limit.mockRestore());
+  const settings = parseTestSettings({ ...REDIS, ...env });
+  const { adoptedMax, adoptedBytesMax = 0 } = computeReadingsCapacity(settings);
+  expect(adoptedMax).toBe(100_000);
+  expect(adoptedBytesMax / getHeapStatistics().heap_size_limit).toBeCloseTo(fraction);
 });
