@@ -24,6 +24,15 @@ test.each([
   expect(problems.map((problem) => problem.kind)).toEqual(kind ? [kind] : []);
 });
 
+test.each([
+  { policy: 'allkeys-lru', usedRatio: 0.5 },
+  { policy: 'allkeys-lru', usedRatio: 1 },
+  { policy: null, usedRatio: null },
+])('the advice for %j exempts a cache from volatile-ttl', (server) => {
+  const [problem] = findMemoryProblems([server], { name: 'Redis', hasLastingCounters: true });
+  expect(problem?.text).toMatch(/is also a cache.*volatile-ttl/);
+});
+
 /** The Redis knows INFO only as INFX, and a relay in front can rename the INFO of a client. */
 async function startOnManagedRedis(allowsInfo: boolean, limits: string) {
   const args = '--maxmemory 4mb --maxmemory-policy volatile-lru --rename-command INFO INFX';

@@ -17,6 +17,9 @@ interface RedisRole {
 
 /** Leaves time to raise `maxmemory`, and is above the level at which a well-sized server runs. */
 const NEARLY_FULL_PERCENT = 85;
+/** Under volatile-ttl, a full cache evicts Weir's counters first, and rejects writes if its own entries never expire. */
+const POLICY_ADVICE =
+  'If this Redis is also a cache, keep its policy and give Weir its own Redis. Otherwise, set the policy to volatile-ttl';
 
 /** Returns at most one problem for the servers of one Redis, starting with the fullest server. */
 export function findMemoryProblems(
@@ -36,7 +39,7 @@ function judgeMemory(
   if (policy === null)
     return {
       kind: 'eviction_policy_unknown',
-      text: `cannot read the eviction policy of ${name}, because a proxy or the server hides INFO. Check that maxmemory-policy is volatile-ttl, and monitor its memory yourself`,
+      text: `cannot read the eviction policy of ${name}, because a proxy or the server hides INFO. Monitor its memory yourself. Unless this Redis is also a cache, check that maxmemory-policy is volatile-ttl`,
     };
   const isNearlyFull = (usedRatio ?? 0) * 100 >= NEARLY_FULL_PERCENT;
   // The exact figure would make a new problem of every reading.
@@ -51,10 +54,10 @@ function judgeMemory(
   return isNearlyFull
     ? {
         kind: 'eviction_policy',
-        text: `${level}, and ${risk}. Raise maxmemory, and set the policy to volatile-ttl`,
+        text: `${level}, and ${risk}. Raise maxmemory. ${POLICY_ADVICE}`,
       }
     : {
         kind: 'eviction_policy_risky',
-        text: `if ${name} fills up, ${risk}. Set it to volatile-ttl`,
+        text: `if ${name} fills up, ${risk}. ${POLICY_ADVICE}`,
       };
 }

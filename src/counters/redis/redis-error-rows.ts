@@ -114,7 +114,7 @@ export const REPLY_ERRORS: readonly RedisErrorRow[] = [
   }),
   defineErrorRow('oom', ['OOM'], {
     advice:
-      'Redis has reached maxmemory and cannot evict keys: raise maxmemory, or set maxmemory-policy volatile-ttl.',
+      'Redis has reached maxmemory and cannot evict keys: raise maxmemory, or set maxmemory-policy volatile-ttl if only Weir uses this Redis.',
   }),
   defineErrorRow('misconf', ['MISCONF'], {
     advice:
