@@ -30,6 +30,7 @@ import {
   TailResponseSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
+import { distinguishRuleSets } from '../live/rule-set-names.ts';
 import type { TailPage } from '../live/tail-buffer.ts';
 import { computeTop } from '../live/top.ts';
 import { buildNotices } from '../problems/find-problems.ts';
@@ -262,7 +263,7 @@ async function getStatus(
       ...redisNotes,
       ...select('note').map(({ text }) => text),
     ],
-    replicas: fleetReports.reports
+    replicas: distinguishRuleSets(fleetReports.reports)
       .map(toReplicaMessage)
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
   });

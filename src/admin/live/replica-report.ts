@@ -37,6 +37,7 @@ export interface ReporterDependencies {
   readonly rules: Pick<RuleSource, 'current' | 'problem'>;
   readonly telemetry: Pick<Telemetry, 'totals'>;
   readonly replica: Pick<Replica, 'role' | 'whyNotReady' | 'diagnose'>;
+  readonly edits?: { hashLimits(set: RuleSet): Promise<string> };
   readonly overrides?: Pick<OverrideController, 'active'>;
   readonly replication?: {
     readonly health: Pick<ReplicationHealth, 'messages' | 'notes' | 'whyNoRecords'>;
@@ -105,6 +106,7 @@ export class ReplicaReporter {
       await this.#hash.update(current);
       this.#hashedRuleSet = current;
     }
+    const limitsHash = (current && (await this.#deps.edits?.hashLimits(current))) ?? '';
     const previousTotals = this.#baseline;
     const currentTotals = { ...telemetry.totals, takenAt: monotonicNow(), tallies: new WeakMap() };
     const seconds =
@@ -127,6 +129,7 @@ export class ReplicaReporter {
       version,
       startedMs: this.#startedMs,
       ruleSet: this.#hash.name,
+      limitsHash,
       limitsProblem: rules.problem ?? '',
       problems,
       replicationProblems: replication?.health.messages ?? [],

@@ -15,6 +15,7 @@ import { findDomain, type RuleSource } from '../../limiter/rule-source.ts';
 import { type CustomerSummary, POLLED_LAG, summarizeCustomers } from '../live/customer-summary.ts';
 import type { FleetReports } from '../live/live-monitor.ts';
 import type { ReplicaRegistry } from '../live/replica-registry.ts';
+import { distinguishRuleSets } from '../live/rule-set-names.ts';
 import type { ReplicaReport } from '../replica/live.ts';
 import type { Replica } from '../replica/replica.ts';
 import { buildOutageNotices, buildVoterNotices } from './enforcement.ts';
@@ -179,7 +180,7 @@ function reportUnloadedRecords(reports: readonly ReplicaReport[]): ServiceProble
 
 function reportRuleSetDrift(reports: readonly ReplicaReport[]): ServiceProblem[] {
   const sets = new Map<string, ReplicaReport[]>();
-  for (const report of reports) {
+  for (const report of distinguishRuleSets(reports)) {
     sets.set(report.ruleSet, [...(sets.get(report.ruleSet) ?? []), report]);
   }
   const groups = [...sets.values()].map((group) => group.map(({ name }) => name).join(', '));

@@ -2,9 +2,10 @@
  * Records each edit of the active limits in the log and the history, and remembers recent edits to explain problems.
  * It runs in the process that loads the limits, so workers add no entries. The log needs no Redis.
  */
-import { randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { Change } from '../../admin/api/history.ts';
+import { hashVersion } from '../../config/edits/hash-version.ts';
 import {
   captureVersion,
   type LimitsVersion,
@@ -65,7 +66,8 @@ export class EditRecorder {
   /** The versions that loads have compiled since the last activation. */
   readonly #compiled = new Map<string, LimitsVersion>();
   /** A load that fails leaves versions in `#compiled`, so a version counts only if its domain has new rules. */
-  readonly #activated = new WeakSet<DomainRules>();
+  readonly #activated = new WeakMap<DomainRules, LimitsVersion | undefined>();
+  readonly #hashes = new WeakMap<LimitsVersion, Promise<string>>();
   /** The active domains, and the removed ones while they have recent edits. The least recently published is first. */
   readonly #domains = new Map<string, ListedDomain>();
   /** The domains to publish. */
@@ -94,12 +96,24 @@ export class EditRecorder {
     const compiled = new Map<string, LimitsVersion | undefined>();
     for (const [domain, rules] of set.domains) {
       compiled.set(domain, this.#activated.has(rules) ? undefined : this.#compiled.get(domain));
-      this.#activated.add(rules);
+      if (!this.#activated.has(rules)) this.#activated.set(rules, this.#compiled.get(domain));
     }
     this.#compiled.clear();
     const atMs = this.#options.wallNow();
     this.#comparing = this.#comparing.then(() => this.#apply(compiled, atMs));
     return this.#comparing;
+  }
+
+  /** Hashes every key of the set's limits, or returns '' if it has not been activated. A version is hashed on first use. */
+  async hashLimits({ domains }: RuleSet): Promise<string> {
+    const hash = createHash('sha256');
+    for (const domain of [...domains.keys()].sort()) {
+      const version = this.#activated.get(domains.get(domain) as DomainRules);
+      if (version === undefined) return '';
+      if (!this.#hashes.has(version)) this.#hashes.set(version, hashVersion(version));
+      hash.update(JSON.stringify([domain, await this.#hashes.get(version)]));
+    }
+    return hash.digest('hex');
   }
 
   /** The recent edits that led to this replica's limits. Those of one domain are in order, oldest first. */
