@@ -34,7 +34,8 @@ const CHANGES = [
   '+ shop path=/api/*/report: 10/minute (was 600/minute under rule path=/api/*), 60 times lower. Counters carry over, so clients that have already used 10 are rejected immediately',
   '! shop plan=trial: no limit (was 1000/day)',
   '! shop tenant,plan: 9/day by sliding_window (was 9/day). Counters reset, because the algorithm changed',
-  '1 new, 4 changed, 1 removed, 4 unchanged. Counters reset for 3 rules',
+  '! shop plan=free: still 1000/day, but the metric name changed',
+  '1 new, 5 changed, 1 removed, 3 unchanged. Counters reset for 3 rules',
 ];
 
 test('reports the effect of a change, including on rules that were not edited', () => {

@@ -25,7 +25,7 @@ export type Entries = readonly Sample[];
 type Samples = ReadonlyMap<string, Entries>;
 
 /** The sample value for a descriptor that matches any value. No descriptor with a `value` should match it. */
-const ANY_VALUE = '…';
+export const ANY_VALUE = '…';
 
 export function listSamples(
   old: CompiledDomain | undefined,
@@ -106,14 +106,17 @@ function* generateInterceptedSamples(version: Samples, other: Samples): Generato
   }
 }
 
+/**
+ * The sample for a network is its CIDR text, because its first address might match a smaller network instead. The sample
+ * for a single address omits `/32` or `/128`, so that it can also match a descriptor's `value`.
+ */
+export function formatNetworkSample(network: string): string {
+  return network.replace(/^([\d.]+)\/32$|^(.+)\/128$/, '$1$2');
+}
+
 function createSamples({ key, value, values, cidr }: DescriptorConfig): Sample[] {
-  // The sample for a network is its CIDR text, because its first address might match a smaller network instead. The
-  // sample for a single address omits `/32` or `/128`, so that it can also match a descriptor's `value`.
   if (cidr !== undefined)
-    return cidr.map((network) => ({
-      key,
-      value: network.replace(/^([\d.]+)\/32$|^(.+)\/128$/, '$1$2'),
-    }));
+    return cidr.map((network) => ({ key, value: formatNetworkSample(network) }));
   const toSample = (text: string): Sample => ({
     key,
     value: text.replaceAll('*', 'x'),

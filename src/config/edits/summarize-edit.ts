@@ -20,7 +20,8 @@ import { truncate } from '../../core/visible-text.ts';
 import { pace } from '../../runtime/pacer.ts';
 import { selectChangedDescriptors } from './changed-descriptors.ts';
 import {
-  compareDomain,
+  affectsDecisions,
+  DomainComparison,
   type LimitsChange,
   listEnforcedKeys,
   requiresMoreKeys,
@@ -47,7 +48,7 @@ export interface EditSummary {
   readonly limits: readonly EditedLimit[];
 }
 
-/** Returns null if the edit has no effect. */
+/** Returns null if the edit cannot affect decisions. It is then not recorded, so it cannot be blamed for harm. */
 export async function summarizeEdit(
   domain: string,
   before: LimitsVersion,
@@ -64,17 +65,22 @@ export async function summarizeEdit(
   const limits = [...keys];
   const newSamples: SampleComparison[] = [];
   const replaced = [selected.old.replaced, selected.next.replaced] as const;
-  for (const sample of compareDomain(domain, old, next, replaced)) {
-    changes.push(...sample.changes);
-    limits.push(...listEditedLimits(sample, next.rules));
-    if (sample.isNew) newSamples.push(sample);
+  const labels: LimitsChange[] = [];
+  for (const sample of new DomainComparison(domain, old, next, replaced).run()) {
     await pace();
+    if (sample === null || sample.affects === 'defaults') continue;
+    (affectsDecisions(sample) ? changes : labels).push(...sample.changes);
+    // The judge would apply an overlap's previous size to all of the limit's traffic.
+    if (affectsDecisions(sample) && !sample.isOverlap)
+      limits.push(...listEditedLimits(sample, next.rules));
+    if (sample.isNew) newSamples.push(sample);
   }
+  if (keys.length + changes.length === 0 && !selected.isPartial) return null;
+  changes.push(...labels);
   const lines = [
     ...keys.map(({ name, change }) => `! ${domain} ${name} ${change}`),
     ...changes.flatMap(formatChange),
   ];
-  if (lines.length === 0 && !selected.isPartial) return null;
   return {
     totals: `${selected.isPartial ? 'at least ' : ''}${formatTotals({ changes })}`,
     lines: [

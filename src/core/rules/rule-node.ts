@@ -132,6 +132,10 @@ export class RuleNode {
     }
   }
 
+  get hasChildren(): boolean {
+    return this.#byKey !== null;
+  }
+
   /** Yields all children, grouped by key, with each key's default last. */
   *children(): Generator<RuleNode> {
     for (const { literals, networks, fallback } of this.#byKey?.values() ?? []) {

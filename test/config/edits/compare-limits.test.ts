@@ -229,17 +229,140 @@ test('merges the files of a domain, and passes each change with its sample to th
   expect(keys.join(' ')).toBe('a,a b,b');
 });
 
+const DETACHED = ". Customer limits and overrides that name 'each' no longer apply";
+const RENAMED = `! shop all: still 5/day, but name changed${DETACHED}`;
+
 test.each([
   [
     'that another still replaces',
     'each',
     'each',
-    ['! shop all: still 5/day, but the name by which another limit replaces it changed'],
+    [`! shop all: still 5/day, but the name by which another limit replaces it changed${DETACHED}`],
   ],
-  ['together with its replacement', 'each', 'all', ['! shop b: still 9/day, but replaces changed']],
-  ['that nothing replaces', 'other', 'other', []],
+  [
+    'together with its replacement',
+    'each',
+    'all',
+    ['! shop b: still 9/day, but replaces changed', RENAMED],
+  ],
+  ['that nothing replaces', 'other', 'other', [RENAMED]],
 ])('renaming a limit %s', (_, before, after, lines) => {
   const format = (name: string, replaced: string) =>
     `{ a, 5/day(name: ${name}) }, { b, 9/day(replaces: [{ name: ${replaced} }]) }`;
   expect(diff(format('each', before), format('all', after))).toEqual(lines);
+});
+
+const API = '{ path=/api/*, 9/day }';
+const JSON_FILES = '{ path=*.json, 18/day }';
+const UNLIMITED = 'rate_limit: { unlimited: true }';
+const NESTED_API = nest('path=/api/*', 'user, 9/day');
+const DOUBLED = `18/day (was 9/day), 2 times higher${CARRY}`;
+const UNKNOWN =
+  '! shop (domain): the rules differ, and requests that match several of them may change in ways that are not listed';
+const GENERAL = '{ a, 9/day(replaces: [{ name: x }]) }';
+
+test.each([
+  [
+    API,
+    `{ path=*.json, ${UNLIMITED} }, ${API}`,
+    '! shop path=/api/*.json: no limit (was 9/day)',
+    '+ shop path=*.json: unlimited (was no limit)',
+  ],
+  [`${API}, ${JSON_FILES}`, `${JSON_FILES}, ${API}`, `! shop path=/api/*.json: ${DOUBLED}`],
+  [
+    NESTED_API,
+    `{ path=*.json }, ${NESTED_API}`,
+    '! shop path=/api/*.json,user: no limit (was 9/day)',
+  ],
+  [
+    '{ a=ab*bc }, { a=ab*, 9/day }',
+    '{ a=ab*bc }, { a=*bc }, { a=ab*, 9/day }',
+    '! shop a=abc: no limit (was 9/day)',
+  ],
+  ['{ a=bx }, { a=b*, 9/day }', '{ a=bx }, { a=b*, 18/day }', `! shop a=b*: ${DOUBLED}`],
+  [
+    '{ a=* }, { a=b*, 9/day }',
+    '{ a=* }, { a=b*, 18/day }',
+    expect.stringContaining('only a value with a literal *'),
+  ],
+  ['{ a=10.1.*, 9/day }', '{ a=10.1.*, 9/day }, { a, cidr: [10.0.0.0/8] }', UNKNOWN],
+  ['{ a=*z, 9/day }', '{ a*b* }, { a=*z, 9/day }', UNKNOWN],
+  ['{ a=*b*c* }, { a=*b*, 9/day }', '{ a=*b*c* }, { a=*c* }, { a=*b*, 9/day }', UNKNOWN],
+  [
+    '{ a, 9/day }, { a=1.2.3.4 }',
+    '{ a, 9/day }, { a, cidr: [1.2.3.4] }',
+    '! shop a=::ffff:1.2.3.4: no limit (was 9/day)',
+  ],
+  [
+    network('::/8', '9/day'),
+    network('::/8', '9/day, share_threshold: true'),
+    expect.stringContaining(RESET),
+  ],
+  [
+    '{ a, 9/day }',
+    '{ a, 18/day(block_for: 24h), on_store_failure: closed }',
+    `! shop a: ${DOUBLED}. Also changed: block_for, on_store_failure`,
+  ],
+  [
+    '{ a, 9/day }',
+    '{ a, 1/hour(block_for: 1h) + 9/day }',
+    expect.stringMatching(/Also changed: block_for$/),
+  ],
+  [
+    GENERAL,
+    `${GENERAL}, { a=b, 90/day(name: b) }`,
+    expect.stringMatching(/Also changed: replaces$/),
+  ],
+  [
+    '{ a, 9/day }',
+    '{ a, 9/day }; on_store_failure: error',
+    '! shop a: still 9/day, but on_store_failure changed',
+  ],
+  ['{ a, 9/day }', '{ a, 9/day(hidden: false) }', expect.stringContaining('the reset time')],
+  [
+    '{ a, values: [bx, b*], 9/day }',
+    '{ a, values: [bx, b*], 9/day, share_threshold: true }',
+    expect.stringContaining(RESET),
+  ],
+  ['{ a=b }', '{ a=b, costs: reported }', '! shop a=b: still no limit, but costs changed'],
+  [
+    '{ a=b }',
+    '{ a=b }; costs: reported; required_keys: [a]',
+    '! shop (domain): costs, required_keys changed',
+  ],
+  [
+    NESTED_API,
+    `${NESTED_API}; costs: reported`,
+    '! shop path=/api/*,user: still 9/day, but costs changed',
+  ],
+])('reports an edit from %s to %s', (before, after, ...lines) => {
+  expect(diff(before, after)).toEqual(lines);
+});
+
+test.each([
+  ['ITEMS', '{ a=*x, 1/day }', '{ a=*y, 2/day }'],
+  ['{ path=/api/*.json }, ITEMS', API, JSON_FILES],
+  ['{ a, values: [a, ITEMS], 1/day }', '"*b*"', '"*c*"'],
+  ['{ a, 1/day(plans: { ITEMS }) }', 'x: 1', 'z: 2'],
+  ['{ a, 1/day, metadata: { ITEMS } }', 'x: 1', 'z: 2'],
+  ['{ a, 1/day, on_limit: { headers: { ITEMS } } }', 'x: a', 'z: b'],
+  ['{ a, rate_limit: { unlimited: true, replaces: [ITEMS] } }', '{ name: x }', '{ name: y }'],
+])('the order in %s is no change', (file, a, b) => {
+  expect(diff(file.replace('ITEMS', `${a}, ${b}`), file.replace('ITEMS', `${b}, ${a}`))).toEqual(
+    [],
+  );
+});
+
+test.each([
+  [100, []],
+  [101, [UNKNOWN]],
+])('of %i overlaps, lists 100 and %j', (count, rest) => {
+  const rules = Array.from({ length: count }, (_, n) => `{ path=/${n}/*, 9/day }`).join(', ');
+  const lines = diff(rules, `{ path=*.json }, ${rules}`);
+  expect(lines.slice(99)).toEqual(['! shop path=/99/*.json: no limit (was 9/day)', ...rest]);
+});
+
+test('a domain without limits is reported, because requests can supply their own', () => {
+  const { changes } = compareLimits(compileDomains([parse('')]), new Map());
+  expect(changes.flatMap(formatChange)).toEqual(['- shop (domain): it has no limits']);
 });

@@ -1,7 +1,9 @@
 /** Writes limits files briefly, so that an edit fits in a table row. */
 import { expect } from 'vitest';
+import { captureVersion, type LimitsVersion } from '../../../src/config/edits/limits-version.ts';
 import { parseLimits } from '../../../src/config/parse-limits.ts';
-import type { ParsedLimits } from '../../../src/config/parsed-limits.ts';
+import { mergeDomainSettings, type ParsedLimits } from '../../../src/config/parsed-limits.ts';
+import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
 
 /**
  * Parses a list of descriptors. `{ user=ann, 5/day(name: x) }` stands for a descriptor with that key, value and limit,
@@ -24,4 +26,12 @@ export function parse(limits: string): ParsedLimits {
   const parsed = parseLimits('shop.yaml', lines.join('\n'));
   if (parsed.config === null) expect.fail(JSON.stringify(parsed.problems));
   return parsed;
+}
+
+export async function captureParsed(parsed: ParsedLimits): Promise<LimitsVersion> {
+  const slice = encodeSlice(parsed.config?.descriptors ?? [], mergeDomainSettings([parsed]));
+  let version: LimitsVersion | undefined;
+  for await (const passed of captureVersion([slice], (captured) => (version = captured)))
+    expect(passed).toBe(slice);
+  return version as LimitsVersion;
 }

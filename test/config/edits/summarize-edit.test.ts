@@ -1,21 +1,10 @@
 import { expect, test } from 'vitest';
 import { selectChangedDescriptors } from '../../../src/config/edits/changed-descriptors.ts';
-import { captureVersion, type LimitsVersion } from '../../../src/config/edits/limits-version.ts';
 import { summarizeEdit } from '../../../src/config/edits/summarize-edit.ts';
-import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
-import { encodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
 import { compilePatterns } from '../../../src/core/rules/entry-patterns.ts';
-import { parse } from './limits.ts';
+import { captureParsed, parse } from './limits.ts';
 
-async function toVersion(limits: string): Promise<LimitsVersion> {
-  const parsed = parse(limits);
-  const slice = encodeSlice(parsed.config?.descriptors ?? [], mergeDomainSettings([parsed]));
-  let version: LimitsVersion | undefined;
-  for await (const passed of captureVersion([slice], (captured) => (version = captured)))
-    expect(passed).toBe(slice);
-  return version as LimitsVersion;
-}
-
+const toVersion = (limits: string) => captureParsed(parse(limits));
 const summarize = async (before: string, after: string) =>
   summarizeEdit('shop', await toVersion(before), await toVersion(after));
 const select = async (before: string, after: string) =>
@@ -259,4 +248,21 @@ test('a very long value is cut short in the diff, and is not shared as a limit',
   const summary = await summarize(ALL, `{ user=${'x'.repeat(2000)}, 1/day }`);
   expect(summary?.lines[1]).toHaveLength(301);
   expect(summary?.limits).toMatchObject([{ rule: 'user', narrowedTo: [] }]);
+});
+
+test('an edit of only labels is not recorded, and beside a cut it names no limit for the judge', async () => {
+  const labeled = '{ user, 9/day(name: x), detailed_metric: true, metadata: { a: 1 } }';
+  expect(await summarize(ALL, labeled)).toBeNull();
+  expect(await summarize(`${ALL}, { b, 2/day }`, `${labeled}, { b, 1/day }`)).toMatchObject({
+    lines: [expect.stringContaining('b: 1/day'), expect.stringContaining('name changed')],
+    limits: [{ rule: 'b' }],
+  });
+});
+
+test('an overlap is recorded, but does not give a whole limit a previous size', async () => {
+  const suffix = '{ user=*z, 1/day }';
+  expect(await summarize(`${WIDE}, ${suffix}`, `${suffix}, ${WIDE}`)).toMatchObject({
+    lines: [expect.stringContaining('user=a*z: 1/day (was 2/day)')],
+    limits: [],
+  });
 });

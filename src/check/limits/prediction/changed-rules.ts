@@ -56,7 +56,7 @@ export class ChangedRules {
   readonly ruleSets: RuleSets;
   readonly comparison: Comparison;
   readonly all: ChangedRule[] = [];
-  /** The domains that may reject more although no rule changes, through `required_keys` or request-supplied limits. */
+  /** The domains that may reject more than `all` shows, through `required_keys`, request-supplied limits or unlisted overlaps. */
   readonly stricterDomains: readonly string[];
   /** By domain and name. A change that is named by a sample request is also listed under the rules that it matches. */
   readonly #index = new Map<string, ChangedRule>();
@@ -67,9 +67,14 @@ export class ChangedRules {
     this.ruleSets = ruleSets;
     const getVersions = (domain: string) =>
       [ruleSets.old.get(domain)?.rules, ruleSets.next.get(domain)?.rules] as const;
+    const uncertain = new Set<string>();
     this.comparison = compareLimits(ruleSets.old, ruleSets.next, (change, sample) => {
       const { domain, rule, allows, before } = change;
       const { entries, old, next } = sample;
+      if (sample.affects === 'unknown') {
+        uncertain.add(domain);
+        return;
+      }
       const versions = getVersions(domain);
       const matches = versions.map((rules) => rules?.matchEach(createDescriptor(entries)) ?? []);
       const [replaced = [], stillReplaced = []] = matches.map((checks) =>
@@ -87,22 +92,28 @@ export class ChangedRules {
         !hasStricterSettings(...versions) &&
         replaced.every((name) => stillReplaced.includes(name));
       const changed = classify(change, sample, keepsSettings);
+      const paths = matches.map(([check]) => check?.rule?.descriptorPath ?? '');
+      // Most overlaps have no traffic. If a new or removed rule's prediction covers one, it needs none of its own.
+      const covering = sample.isOverlap
+        ? this.find(domain, entries, paths[0] ?? '', paths[1] ?? '')
+        : [];
+      if (covering.some((other) => changed.isOnlyLoosened || !other.isOnlyLoosened)) return;
       this.all.push(changed);
       this.#index.set(`${domain} ${rule}`, changed);
-      const paths = matches.map(([check]) => check?.rule?.descriptorPath ?? '');
       if (!paths.includes(rule)) this.#index.set(`${domain} ${paths.join('\n')}`, changed);
     });
     const listed = new Set(this.all.map(({ change }) => change.domain));
     this.stricterDomains = [...ruleSets.next.keys()].filter(
       (domain) =>
-        !listed.has(domain) &&
-        (!ruleSets.old.has(domain) || hasStricterSettings(...getVersions(domain))),
+        uncertain.has(domain) ||
+        (!listed.has(domain) &&
+          (!ruleSets.old.has(domain) || hasStricterSettings(...getVersions(domain)))),
     );
   }
 
   /** The domains whose traffic the edit can affect. */
   get domains(): string[] {
-    return [...new Set(this.all.map(({ change }) => change.domain)), ...this.stricterDomains];
+    return [...new Set([...this.all.map(({ change }) => change.domain), ...this.stricterDomains])];
   }
 
   get isOnlyLoosened(): boolean {
