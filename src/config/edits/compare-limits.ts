@@ -158,7 +158,11 @@ export class DomainComparison {
     // A listed move already tells the reader that requests match other rules.
     if (search.isTruncated || (search.isUncertain && !this.#hasMovedRequests))
       yield this.#describeDomain(UNKNOWN_EFFECT, 'unknown');
-    for (const versions of this.#hasChanges ? [] : literalStars) {
+    if (!this.#hasChanges) yield* this.#compareLiteralStars(literalStars);
+  }
+
+  *#compareLiteralStars(requests: readonly Versions[]): Generator<SampleComparison | null> {
+    for (const versions of requests) {
       const sample = this.#compareOverlap(versions);
       const changes =
         sample?.changes.map((own) => ({ ...own, text: own.text + LITERAL_STAR })) ?? [];
@@ -259,12 +263,14 @@ function nameSample(entries: Entries): string {
  */
 function findChangedDayKeys(old: Match, next: Match): string[] {
   if (old.limits.length === 0 || next.limits.length === 0) return [];
-  const listKeys = ({ limits }: Match): string[] =>
-    limits.flatMap(({ startsOn }) => startsOn?.key || []);
-  const [before, after] = [listKeys(old), listKeys(next)];
+  const [before, after] = [listDayKeys(old), listDayKeys(next)];
   return [...new Set([...before, ...after])].filter(
     (key) => before.includes(key) !== after.includes(key),
   );
+}
+
+function listDayKeys({ limits }: Match): string[] {
+  return limits.flatMap(({ startsOn }) => startsOn?.key || []);
 }
 
 /** Returns the keys without which a request is rejected. */

@@ -85,7 +85,7 @@ export function listDifferences(
       if (before === undefined)
         return !!value && !old.rules.some((rule) => isEqual(read(rule, old, replaced), value));
       // A rate that reaches a fixed burst does not change the burst.
-      if (name === 'burst' && before.limit.capacity === after.limit.capacity) return false;
+      if (name === 'burst' && before.options.burst === after.options.burst) return false;
       return !isEqual(read(before, old, replaced), value);
     });
     if (differs) names.push(name);
@@ -95,15 +95,18 @@ export function listDifferences(
 
 /** Compares the top-level keys that also apply to requests that match no rule. */
 export function listDomainDifferences({ old, next }: Versions): string[] {
-  const read = ({ domain, costs }: Match): Record<string, unknown> => ({
+  const [before, after] = [readDomainSettings(old), readDomainSettings(next)];
+  return Object.keys(after).filter((name) => !isEqual(before[name], after[name]));
+}
+
+function readDomainSettings({ domain, costs }: Match): Record<string, unknown> {
+  return {
     charge: domain?.isAllOrNothing,
     costs,
     customer_key: domain?.customerKey,
     on_limit: normalizeOnLimit(domain?.onLimit ?? null),
     required_keys: domain?.requiredKeys,
-  });
-  const [before, after] = [read(old), read(next)];
-  return Object.keys(after).filter((name) => !isEqual(before[name], after[name]));
+  };
 }
 
 function isEqual(a: unknown, b: unknown): boolean {

@@ -172,7 +172,7 @@ export class PairSet {
   readonly #firstPartners = new Map<unknown, unknown>();
   readonly #otherPartners = new Map<unknown, Set<unknown>>();
 
-  has(first: unknown, second: NonNullable<unknown> | null): boolean {
+  has(first: unknown, second: object | string | null): boolean {
     return (
       this.#firstPartners.get(first) === second ||
       this.#otherPartners.get(first)?.has(second) === true
@@ -180,7 +180,7 @@ export class PairSet {
   }
 
   /** Returns whether the pair is new. */
-  add(first: unknown, second: NonNullable<unknown> | null): boolean {
+  add(first: unknown, second: object | string | null): boolean {
     if (this.has(first, second)) return false;
     if (!this.#firstPartners.has(first)) this.#firstPartners.set(first, second);
     else this.#otherPartners.set(first, (this.#otherPartners.get(first) ?? new Set()).add(second));

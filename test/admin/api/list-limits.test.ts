@@ -119,7 +119,9 @@ descriptors:
   });
   expect(await weir('diff', folder, '--for', '0')).toEqual([
     0,
-    '! shop tenant=*,path: 6/hour (was 5/hour), 1.2 times higher. Counters carry over',
-    '0 new, 1 changed, 0 removed, 1 unchanged',
+    "! shop tenant=*,path: 6/hour (was 5/hour), 1.2 times higher. Counters carry over. Also changed: name. Customer limits and overrides that name 'each' no longer apply",
+    "! shop user: still 5/hour in shadow mode, but name changed. Customer limits and overrides that name 'each' no longer apply",
+    '- shop free: unlimited (now no limit)',
+    '0 new, 2 changed, 1 removed, 0 unchanged',
   ]);
 });

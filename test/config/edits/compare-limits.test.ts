@@ -36,6 +36,16 @@ test.each([
   [slots(3), '6/day', `${RESET} the algorithm changed`],
   ['6/day', slots(3), `${RESET} the algorithm changed`],
   ['5/day', 'rate_limit: { unlimited: true }', ''],
+  [
+    '5/day(algorithm: token_bucket, burst: 5)',
+    '10/day(algorithm: token_bucket, burst: 5)',
+    `, 2 times higher${CARRY}`,
+  ],
+  [
+    '5/day(algorithm: token_bucket)',
+    '10/day(algorithm: token_bucket, burst: 5)',
+    `, 2 times higher${CARRY}. Also changed: burst`,
+  ],
 ])("an edit from %s to %s has the effect '%s'", (before, after, effect) => {
   const lines = diff(`{ a, ${before} }`, `{ a, ${after} }`);
   expect(lines.map((line) => line.replace(/^.*\(was [^)]*\)/, ''))).toEqual([effect]);
