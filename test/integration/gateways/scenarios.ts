@@ -257,7 +257,7 @@ const PATCH_CONFIG = { ...CHART_CONFIG, extensionApis: { enableEnvoyPatchPolicy:
 function buildPatchScenario(nameScheme: 1 | 2): Scenario {
   const config: Resource = { ...PATCH_CONFIG };
   const upload = parseGuideBlock('envoy-gateway', 'name: weir-upload');
-  const [login] = readObjects('k8s/gateways/envoy-gateway-address-patch.yaml');
+  const [login] = readObjects('k8s/gateways/envoy-gateway-address-patches.yaml');
   const signin = buildAddressPatch('envoy-gateway', 'signin', ROUTE_RECIPES.signin);
   if (nameScheme === 2) {
     config.runtimeFlags = { enabled: ['XDSNameSchemeV2'] };
