@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { until } from '../support/child.ts';
 import { PEMS } from '../support/docs/certificates.ts';
-import { requireLoopback } from '../support/loopback.ts';
+import { requireLoopback } from '../support/runner/loopback.ts';
 import { freeServicePorts, spawnService } from '../support/service.ts';
 import { weir, weirAsync } from './run-weir.ts';
 

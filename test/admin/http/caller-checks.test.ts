@@ -8,7 +8,7 @@ import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 import { formatHead, parseStatus, sendRaw } from '../../support/clients/raw-http.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { requireLoopback } from '../../support/loopback.ts';
+import { requireLoopback } from '../../support/runner/loopback.ts';
 
 const FILES = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };
 

@@ -7,7 +7,7 @@ import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../../../src/admin/http/ht
 import { createHttpServer, type HttpServerOptions } from '../../../src/admin/http/http-server.ts';
 import type { HttpResult } from '../../../src/admin/replica/replica.ts';
 import { readPem } from '../../protocol/tls/pems.ts';
-import { requireLoopback } from '../../support/loopback.ts';
+import { requireLoopback } from '../../support/runner/loopback.ts';
 
 const OK_RESULT: HttpResult = {
   status: 200,

@@ -18,6 +18,7 @@ import { findRecipe } from '../../support/docs/limits-page.ts';
 import { runShell } from '../../support/docs/page-shell.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { requireLoopback } from '../../support/runner/loopback.ts';
 import { buildLoadAssignment, useRecipes } from '../../support/servers/adapt-bootstrap.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import type { Envoy } from '../../support/servers/envoy.ts';
@@ -340,6 +341,7 @@ describeWithEnvoy('the address and customer guides', (envoyPath) => {
     const counts: number[] = [];
     while (counts.length < 11) counts.push(await countResponses('127.0.0.1'));
     expect(counts).toEqual([...repeat(10, 2), 0]);
+    await requireLoopback('127.0.0.2');
     expect(await countResponses('127.0.0.2')).toBe(2);
     expect(await envoy.stat('ratelimit.connections.over_limit')).toBe(1);
   });

@@ -7,7 +7,7 @@ import { readPem, resolvePem } from '../../protocol/tls/pems.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { startInProcessService } from '../../support/in-process-service.ts';
-import { requireLoopback } from '../../support/loopback.ts';
+import { requireLoopback } from '../../support/runner/loopback.ts';
 import { isListening } from '../../support/service.ts';
 
 const files = {

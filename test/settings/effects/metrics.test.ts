@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { expect, test } from 'vitest';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { startInProcessService } from '../../support/in-process-service.ts';
-import { requireLoopback } from '../../support/loopback.ts';
+import { requireLoopback } from '../../support/runner/loopback.ts';
 import { startStatsd } from '../../support/servers/statsd-server.ts';
 
 const buildLimits = (domain: string): string => `domain: ${domain}
