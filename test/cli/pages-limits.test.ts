@@ -70,6 +70,7 @@ const TESTED_ELSEWHERE = [
   'docs/guides/limits-files.md',
   'docs/guides/testing-limits.md',
   'docs/reference/costs.md',
+  'docs/reference/mcp.md',
   'docs/guides/ip-addresses.md',
   'docs/guides/everyday-limits.md',
   'docs/guides/recipes.md',

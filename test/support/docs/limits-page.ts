@@ -12,6 +12,7 @@ export const LIMITS_PAGE = ['limits', 'responses', 'costs']
   .join('');
 const EVERYDAY_PAGE = read('docs/guides/everyday-limits.md');
 export const RECIPES_PAGE = read('docs/guides/recipes.md');
+const MCP_PAGE = read('docs/reference/mcp.md');
 const IP_PAGE = read('docs/guides/ip-addresses.md');
 const LLM_PAGE = read('docs/guides/llm-tokens.md');
 
@@ -75,7 +76,7 @@ export const listEverydayLimits = (): Example[] => parseExamples(EVERYDAY_PAGE);
 
 export const listRecipes = (): Example[] => [
   ...listEverydayLimits(),
-  ...[RECIPES_PAGE, IP_PAGE].flatMap(parseExamples),
+  ...[RECIPES_PAGE, MCP_PAGE, IP_PAGE].flatMap(parseExamples),
   ...listLlmRecipes(),
 ];
 
