@@ -158,6 +158,7 @@ export class DomainComparison {
     // A listed move already tells the reader that requests match other rules.
     if (search.isTruncated || (search.isUncertain && !this.#hasMovedRequests))
       yield this.#describeDomain(UNKNOWN_EFFECT, 'unknown');
+    else if (search.hasUnlistedExemptions) yield this.#describeDomain(UNKNOWN_EFFECT, 'labels');
     if (!this.#hasChanges) yield* this.#compareLiteralStars(literalStars);
   }
 

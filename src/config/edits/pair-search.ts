@@ -29,14 +29,14 @@ export interface ReachedPair {
 /** What the children with one key match in one version. */
 class Siblings {
   readonly literals = new Set<string>();
-  readonly networks = new Set<string>();
+  readonly networks = new Map<string, RuleNode>();
   /** In file order. */
   readonly wildcards = new Map<string, RuleNode>();
 
   add(node: RuleNode): void {
     const { kind, value, values = [value] } = node.spec;
     for (const text of values) {
-      if (kind === NodeKind.CIDR) this.networks.add(text);
+      if (kind === NodeKind.CIDR) this.networks.set(text, node);
       else if (isWildcard(text)) this.wildcards.set(text, node);
       else if (text !== '') this.literals.add(text);
     }
@@ -48,6 +48,8 @@ export class PairSearch {
   isTruncated = false;
   /** Requests may move between two descriptors, but the search cannot construct one. */
   isUncertain = false;
+  /** Further requests may move, but only to an exemption, which rejects none of them. */
+  hasUnlistedExemptions = false;
   readonly #matchers: Both<SampleMatcher>;
   #rivals = 0;
   #overlaps = 0;
@@ -109,11 +111,14 @@ export class PairSearch {
     }
     yield { key, value: ANY_VALUE, pattern: '' };
     for (const value of literals) yield { key, value, isExact: true };
-    for (const network of new Set([...old.networks, ...next.networks])) {
+    const hasWildcards = parents.some((parent) => parent?.listWildcards(key).length);
+    const arePlain = next.networks.size > 0 && parents[0]?.listWildcards(key).every(isPlain);
+    for (const network of new Set([...old.networks.keys(), ...next.networks.keys()])) {
       const value = formatNetworkSample(network);
       yield { key, value: literals.has(value) ? respellNetwork(value) : value };
-      if (old.networks.has(network) !== next.networks.has(network))
-        this.isUncertain ||= parents.some((parent) => parent?.listWildcards(key).length);
+      if (!hasWildcards || old.networks.has(network) === next.networks.has(network)) continue;
+      if (arePlain && isExemption(next.networks.get(network))) this.hasUnlistedExemptions = true;
+      else this.isUncertain = true;
     }
     for (const pattern of patterns) {
       // The matchers have already searched for the rule's own sample. No other is needed if it reaches the rule.
@@ -150,6 +155,10 @@ export class PairSearch {
           next.wildcards.get(wildcard.pattern) === to
         )
           continue;
+        if (this.#overlaps >= OVERLAPS_MAX && isPlain(from) && isExemption(to)) {
+          this.hasUnlistedExemptions = true;
+          continue;
+        }
         this.isTruncated = ++this.#overlaps > OVERLAPS_MAX;
         if (this.isTruncated) return;
         const sample = common
@@ -158,7 +167,12 @@ export class PairSearch {
             const reached = this.#step(parents, candidate);
             return reached[0] === from && reached[1] === to;
           });
-        this.isUncertain ||= !sample && wildcard.middle.length + rival.middle.length > 0;
+        this.isUncertain ||=
+          !sample &&
+          wildcard.middle.length + rival.middle.length > 0 &&
+          // No request moves from or to a wildcard that an earlier one hides completely.
+          this.#matchers[0].step(parents[0], sampleWildcard(key, wildcard.pattern)) === from &&
+          this.#matchers[1].step(parents[1], sampleWildcard(key, rival.pattern)) === to;
         yield sample ?? null;
       }
       yield null;
@@ -198,6 +212,18 @@ function groupChildren(parents: Both<RuleNode | null>): Map<string, Both<Sibling
     }
   }
   return byKey;
+}
+
+function isExemption(node: RuleNode | undefined): boolean {
+  return node !== undefined && !node.hasChildren && (node.rule === null || node.rule.unlimited);
+}
+
+/** Whether a request can leave the descriptor without making the limits of its other descriptors stricter. */
+function isPlain(node: RuleNode | undefined): boolean {
+  if (node === undefined || node.hasChildren) return false;
+  return [node, ...node.additionalNodes].every(
+    ({ rule }) => rule === null || (rule.replaces.length === 0 && !rule.quotaMode),
+  );
 }
 
 function formatWildcards(parent: RuleNode | null): string {

@@ -376,3 +376,31 @@ test('a domain without limits is reported, because requests can supply their own
   const { changes } = compareLimits(compileDomains([parse('')]), new Map());
   expect(changes.flatMap(formatChange)).toEqual(['- shop (domain): it has no limits']);
 });
+
+const PREFIXES = Array.from({ length: 101 }, (_, index) => `{ path=/${index}/*, 9/day }`).join(
+  ', ',
+);
+const HIDDEN = `${API}, { path=/api/*/x/*, 9/day }, ${JSON_FILES}`;
+const addNetwork = (old: string, limit: string) =>
+  [old, `${old}, { a, cidr: [10.0.0.0/8], ${limit} }`] as const;
+
+test.each([
+  ['removing a hidden wildcard', false, HIDDEN, `${API}, ${JSON_FILES}`],
+  ['adding a hidden wildcard', false, `${API}, ${JSON_FILES}`, HIDDEN],
+  ['an exemption with many overlaps', false, PREFIXES, `{ path=*.css, ${UNLIMITED} }, ${PREFIXES}`],
+  ['a limit with many overlaps', true, PREFIXES, `{ path=*.css, 1/day }, ${PREFIXES}`],
+  ['an exempt network', false, ...addNetwork('{ a=192.*, 9/day }', UNLIMITED)],
+  [
+    'a network that can end a replaces',
+    true,
+    ...addNetwork('{ a=192.*, 9/day(replaces: [{ name: x }]) }', UNLIMITED),
+  ],
+] as const)('%s may reject requests that are not listed: %s', (_, mayReject, before, after) => {
+  const effects: string[] = [];
+  compareLimits(
+    compileDomains([parse(before)]),
+    compileDomains([parse(after)]),
+    (_change, { affects }) => effects.push(affects),
+  );
+  expect(effects.includes('unknown')).toBe(mayReject);
+});

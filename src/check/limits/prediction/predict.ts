@@ -160,7 +160,7 @@ function findDomainGaps(
   return domains.flatMap((domain) => {
     const clients = traffic.clients.filter((client) => client.domain === domain);
     if (clients.length === 0 && stricterDomains.includes(domain))
-      return [`no requests were seen in ${domain}, whose settings change`];
+      return [`no requests were seen in ${domain}, whose rules or settings change`];
     const isSampled = clients.some(({ descriptor }) => descriptor.weight > 1);
     if (
       isSampled &&
