@@ -91,6 +91,7 @@ const WEIR_0_10 = 'f5eee5cf1ece584e5e73f272099efe590c20b8ee';
 const WEIR_0_11 = 'fe3eee4cf1b91a6ecb8a5dbc48d4ec552d91c5a2';
 const WEIR_0_12 = 'a5af4feac019ab104d6740fea97e619c75b2416b';
 const WEIR_0_13 = '25117faf9f6cb3bd21d9ecc27a923d606333256c';
+const WEIR_0_14 = '71e99af6edd9536ea45657b7a022a0431f674363';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -237,7 +238,8 @@ const PROGRAMS = {
   weir010: defineReleaseProgram('Weir 0.10.0', WEIR_0_10),
   weir011: defineReleaseProgram('Weir 0.11.0', WEIR_0_11),
   weir012: defineReleaseProgram('Weir 0.12.0', WEIR_0_12),
-  weir013: defineReleaseProgram('Weir 0.13.0', WEIR_0_13, { isBundled: true }),
+  weir013: defineReleaseProgram('Weir 0.13.0', WEIR_0_13),
+  weir014: defineReleaseProgram('Weir 0.14.0', WEIR_0_14, { isBundled: true }),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
@@ -257,6 +259,7 @@ const OLDER_RELEASES = [
   'weir010',
   'weir011',
   'weir012',
+  'weir013',
 ];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
   (program) => !OLDER_RELEASES.includes(program) && program !== 'promtool3',
@@ -266,7 +269,7 @@ const GROUPS = {
   quick: ['redis'],
   test: UNIT_PROGRAMS,
   seeds: [...UNIT_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir013'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir014'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -275,17 +278,17 @@ const GROUPS = {
     'valkey',
     'toxiproxy',
     'flood',
-    'weir013',
+    'weir014',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
-  gateway: ['redis', 'envoy', 'weir013'],
+  gateway: ['redis', 'envoy', 'weir014'],
   oldestEnvoy: ['redis', 'envoy136', 'chromium'],
   kubernetes: ['redis'],
   prometheus3: ['redis', 'prometheus', 'promtool3'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir013'],
+  bench: ['redis', 'envoy', 'flood', 'weir014'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

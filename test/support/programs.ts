@@ -60,6 +60,7 @@ const NAMES = {
   weir011: 'Weir 0.11.0',
   weir012: 'Weir 0.12.0',
   weir013: 'Weir 0.13.0',
+  weir014: 'Weir 0.14.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -166,6 +167,7 @@ const RELEASES = {
   '0.11.0': 'weir011',
   '0.12.0': 'weir012',
   '0.13.0': 'weir013',
+  '0.14.0': 'weir014',
 } as const;
 export type Release = keyof typeof RELEASES;
 
