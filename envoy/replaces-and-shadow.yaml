@@ -27,20 +27,19 @@ static_resources:
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
+                      typed_per_filter_config:
+                        envoy.filters.http.ratelimit:
+                          "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                          rate_limits:
+                            - actions:
+                                - request_headers: { header_name: x-client, descriptor_key: client }
+                            - actions:
+                                - request_headers: { header_name: x-partner-key, descriptor_key: partner }
+                            - actions:
+                                - request_headers: { header_name: x-search, descriptor_key: search }
                       routes:
                         - match: { prefix: / }
-                          route:
-                            cluster: application
-                            rate_limits:
-                              - actions:
-                                  - request_headers:
-                                      { header_name: x-client, descriptor_key: client }
-                              - actions:
-                                  - request_headers:
-                                      { header_name: x-partner-key, descriptor_key: partner }
-                              - actions:
-                                  - request_headers:
-                                      { header_name: x-search, descriptor_key: search }
+                          route: { cluster: application }
                 http_filters:
                   - name: envoy.filters.http.ratelimit
                     typed_config:

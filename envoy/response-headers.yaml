@@ -29,16 +29,17 @@ static_resources:
                   virtual_hosts:
                     - name: all
                       domains: ["*"]
+                      typed_per_filter_config:
+                        envoy.filters.http.ratelimit:
+                          "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                          rate_limits:
+                            - actions:
+                                - request_headers: { header_name: x-user-id, descriptor_key: user }
+                            - actions:
+                                - request_headers: { header_name: x-plan, descriptor_key: plan }
                       routes:
                         - match: { prefix: / }
-                          route:
-                            cluster: application
-                            rate_limits:
-                              - actions:
-                                  - request_headers:
-                                      { header_name: x-user-id, descriptor_key: user }
-                              - actions:
-                                  - request_headers: { header_name: x-plan, descriptor_key: plan }
+                          route: { cluster: application }
                 http_filters:
                   - name: envoy.filters.http.ratelimit
                     typed_config:

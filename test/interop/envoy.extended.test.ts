@@ -19,7 +19,7 @@ import type { Service } from '../support/service.ts';
 
 /** Enough to reuse every connection many times. */
 const CALLS = 1000;
-/** The route in `envoy/basic.yaml` sends the `user` key. */
+/** The list in `envoy/basic.yaml` sends the `user` key. */
 const LIMITS = `
 domain: basic
 descriptors:

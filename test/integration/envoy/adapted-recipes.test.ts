@@ -34,7 +34,7 @@ const TESTED_ELSEWHERE = {
   'test/integration/clients/llm-sdks.test.ts': ["carry over the recipe's timeout"],
   // The result is envoy/basic.yaml.
   'test/docs/getting-started.system.test.ts': ['copy the health checks', 'copy use_remote_address'],
-  'test/integration/gateways/one-list.test.ts': ['merge the rules', 'move it here'],
+  'test/integration/gateways/one-list.test.ts': ['merge the rules'],
 };
 
 /** Returns a page on one line, without code blocks, headings, link targets and formatting. */

@@ -112,13 +112,12 @@ function buildProxy(platform: Platform, weir: number, application: number): Reso
     weir: [weir],
     application: [application],
   });
-  const [host] = readListBlock('envoy').virtual_hosts;
+  const manager: Resource = getConnectionConfig(bootstrap.static_resources.listeners[0]);
+  const [host] = manager.route_config.virtual_hosts;
   host.routes.unshift(
     ...parse(findRecipe('Turn limiting off for one route').envoy).routes,
     ...['/cart', '/checkout'].map((prefix) => ({ ...host.routes[0], match: { prefix } })),
   );
-  const manager = getConnectionConfig(bootstrap.static_resources.listeners[0]);
-  manager.route_config.virtual_hosts = [host];
   manager.xff_num_trusted_hops = 1;
   return bootstrap;
 }

@@ -93,7 +93,7 @@ describe('staging and production', () => {
   const files = readFiles('staging');
   const [production = {}, staging = {}] = readBlock('weir serve').split('\n').map(parseAssignments);
 
-  test('the directories differ as shown, and each fits the linked route', async () => {
+  test('the directories differ as shown, and each fits the linked list', async () => {
     await expectDocumentedRun(PAGE, 'weir diff', files, 0);
     const routes = readCodeBlock('getting-started/envoy.md', 'routes:');
     for (const { LIMITS_DIRECTORY = '' } of [production, staging])

@@ -52,8 +52,9 @@ const BOB = { 'x-user-id': 'bob' };
 const fromAddress = (address: string) => ({ 'x-forwarded-for': address });
 
 const getManager = (listener: Listener): Resource => getConnectionConfig(listener);
-const getRoutes = (listener: Listener): Resource[] =>
-  getManager(listener).route_config.virtual_hosts[0].routes;
+const getHost = (listener: Listener): Resource =>
+  getManager(listener).route_config.virtual_hosts[0];
+const getRoutes = (listener: Listener): Resource[] => getHost(listener).routes;
 const getItems = (route: Resource): Resource[] => route.typed_per_filter_config[FILTER].rate_limits;
 const getFilter = (listener: Listener, wanted: string): Resource =>
   getManager(listener).http_filters.find(({ name }: Resource) => name === wanted).typed_config;
@@ -84,12 +85,11 @@ function moveItemsToFilter(listener: Listener): void {
   delete route.typed_per_filter_config[FILTER];
 }
 
-/** Moves the items of the last route to where a gateway has them. */
+/** Moves the list to where a gateway has it. */
 function limitEveryRoute(listener: Listener, place: 'filter' | 'virtual host'): void {
-  const route = getRoutes(listener).at(-1);
-  const [host] = getManager(listener).route_config.virtual_hosts;
-  (place === 'filter' ? getFilter(listener, FILTER) : host).rate_limits = getItems(route);
-  delete route.typed_per_filter_config;
+  const host = getHost(listener);
+  (place === 'filter' ? getFilter(listener, FILTER) : host).rate_limits = getItems(host);
+  delete host.typed_per_filter_config;
 }
 
 /** Adds a limit per address, in the address filter, to "Exempt internal traffic". */
@@ -183,7 +183,7 @@ function extendStarter(listener: Listener): void {
   const { [ADDRESS_FILTER]: _, ...disabled } = login.typed_per_filter_config;
   const items = getFilter(listener, FILTER).rate_limits;
   items.push(...parse(findRecipe('Limit per route').envoy).rate_limits);
-  const [own] = parse(readCodeBlock('getting-started/envoy.md', 'routes:')).routes;
+  const [own] = parse(findRecipe('Concurrency limit').envoy).routes;
   routes.unshift(
     { ...editLists(own, () => items), match: { prefix: '/checkout' } },
     { ...login, match: { path: '/help' }, typed_per_filter_config: disabled },
