@@ -13,19 +13,18 @@ import type { Limit } from '../../core/rules/limit.ts';
 import { hashKey, measureExcessBytes } from './key.ts';
 import type { MeteredCount } from './metered-count.ts';
 
-/** A mutable object, so that a charge can read and update the count with one Map lookup. */
+/**
+ * A mutable object, so that a charge can read and update the count with one Map lookup. Create it with all its fields:
+ * each takes 8 bytes, but adding one later takes 40.
+ */
 export interface Counter {
   count: number;
   /** The limit with which to reread the count from another store. */
   limit: Limit;
   /** The state of a sliding window, token bucket or concurrency counter. Absent for fixed windows. */
-  metered?: MeteredCount;
-}
-
-export interface AddedCounter {
-  readonly counter: Counter;
-  /** The `measureExcessBytes` of the counter's key. */
-  readonly excessBytes: number;
+  readonly metered?: MeteredCount;
+  /** Whether a fixed window's count includes assumed hits. Absent if it never has. */
+  isGuess?: boolean;
 }
 
 export type TableSize = Pick<CounterTable, 'keyCount' | 'excessBytes'>;
@@ -68,16 +67,20 @@ export class CounterTable {
 
   /**
    * Adds a new counter. The key must not come from `slice`, because V8 would keep the whole original string in memory
-   * (see `detachString`).
+   * (see `detachString`). Returns the key's `measureExcessBytes`.
    */
-  add(key: string, count: number, limit: Limit): AddedCounter {
+  add(key: string, counter: Counter): number {
     if (this.#keyCount === SHARDING_THRESHOLD && this.#shards.length === 1) this.#split();
-    const counter = { count, limit };
     this.#findShard(key).set(key, counter);
     this.#keyCount += 1;
     const excessBytes = measureExcessBytes(key);
     this.#excessBytes += excessBytes;
-    return { counter, excessBytes };
+    return excessBytes;
+  }
+
+  /** The key must exist. It keeps its place in the order of eviction. */
+  replace(key: string, counter: Counter): void {
+    this.#findShard(key).set(key, counter);
   }
 
   /** Evicts part of the next shard, and returns what it removed. The table must not be empty. */

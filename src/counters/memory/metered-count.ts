@@ -6,6 +6,8 @@ import type { Charge } from '../../limiter/counter-store.ts';
 export interface MeteredCount {
   /** The count as of the last charge. */
   readonly count: number;
+  /** Whether the count includes assumed hits. */
+  isGuess: boolean;
   /**
    * Applies the charge if it fits within the limit or is a payment, and writes the charge's reading. If `shouldApply`
    * is false, the counter is only read.

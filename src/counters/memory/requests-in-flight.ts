@@ -23,6 +23,7 @@ export class RequestsInFlight implements MeteredCount {
   readonly #grantedHere = new SliceCounts();
   /** The slots that another store, such as Redis, last reported. */
   #adopted: SliceCounts | null = null;
+  isGuess = false;
 
   get count(): number {
     return this.#grantedHere.count + (this.#adopted?.count ?? 0);

@@ -22,6 +22,7 @@ export class SlidingWindow implements MeteredCount {
   /** The number of slices since the Unix epoch. */
   #newestSlice = 0;
   count = 0;
+  isGuess = false;
 
   charge(charge: Charge, now: WallMs, shouldApply: boolean): void {
     const { limit, hits, isRefund, isPayment = false } = charge;

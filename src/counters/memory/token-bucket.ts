@@ -16,6 +16,7 @@ export class TokenBucket implements MeteredCount {
   /** A payment (a cost charged after the response) has raised the level above the burst. */
   #isOverdrawn = false;
   count = 0;
+  isGuess = false;
 
   charge(charge: Charge, now: WallMs, shouldApply: boolean): void {
     const { window } = charge.limit;

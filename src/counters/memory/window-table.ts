@@ -7,7 +7,7 @@
 import { intern } from '../../core/intern.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { CounterName, RememberedCount } from '../../limiter/counter-store.ts';
-import { type AddedCounter, type Counter, CounterTable } from './counter-table.ts';
+import { type Counter, CounterTable } from './counter-table.ts';
 import { detachString, isShortenedKey, shortenKey } from './key.ts';
 
 /**
@@ -41,10 +41,17 @@ export class WindowTable {
       : table.get(shortenKey(name.suffix ?? ''));
   }
 
-  add({ key, scope = '', suffix = '', limit }: RememberedCount, count: number): AddedCounter {
+  /** Returns the `measureExcessBytes` of the stored key. */
+  add({ key, scope = '', suffix = '' }: CounterName, counter: Counter): number {
     const table = this.#scopes.get(scope) ?? this.#createTable(scope);
     const storedKey = detachString(shortenKey(table === null ? key : suffix));
-    return (table ?? this.#unscoped).add(storedKey, count, limit);
+    return (table ?? this.#unscoped).add(storedKey, counter);
+  }
+
+  /** The counter must exist. */
+  replace({ key, scope = '', suffix = '' }: CounterName, counter: Counter): void {
+    const table = this.#scopes.get(scope);
+    (table ?? this.#unscoped).replace(shortenKey(table === undefined ? key : suffix), counter);
   }
 
   /** Finds a counter whose scope is unknown. */

@@ -34,3 +34,13 @@ test('an ASCII key takes 1 byte per character, even if the rest of its request n
   expect(bytes / keys).toBeGreaterThan(160);
   expect(bytes / keys).toBeLessThan(2 * 160);
 });
+
+// An entry in a set takes at least 16 bytes, and a set of every client blocks the event loop whenever it grows.
+test.each(['fixed_window', 'token_bucket', 'sliding_window'])(
+  'a %s counter with the assumed hits of other replicas takes at most one more field',
+  (kind) => {
+    const { keys = 0, bytes = 0 } = measurements[`guessed ${kind}`] ?? {};
+    expect(keys).toBeGreaterThan(0);
+    expect((bytes - (measurements[kind]?.bytes ?? 0)) / keys).toBeLessThan(12);
+  },
+);

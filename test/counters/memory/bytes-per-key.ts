@@ -40,8 +40,7 @@ function usedBytes(): number {
 
 function measure(
   window: LimitWindow,
-  userLength = 19,
-  padding = PADDING,
+  { userLength = 19, padding = PADDING, isGuess = false } = {},
 ): { room: number; keys: number; bytes: number } {
   const limit = Object.freeze({ ...NO_LIMIT, capacity: 9, window });
   const store = new MemoryCounterStore({ now: Date.now, keysMax: KEYS });
@@ -66,11 +65,17 @@ function measure(
     store.charge([createInternalGroup([charge])], {
       onComplete: () => {},
     });
+    if (isGuess) store.markGuess(charge);
   }
   const bytes = usedBytes() - before;
   return { room: KEYS, keys: store.keyCount, bytes };
 }
 
 const measured = Object.entries(windows).map(([kind, window]) => [kind, measure(window)]);
-measured.push(['long_ascii', measure(windows.fixed_window, 160, WIDE_PADDING)]);
+measured.push([
+  'long_ascii',
+  measure(windows.fixed_window, { userLength: 160, padding: WIDE_PADDING }),
+]);
+for (const [kind, window] of Object.entries(windows))
+  measured.push([`guessed ${kind}`, measure(window, { isGuess: true })]);
 process.stdout.write(JSON.stringify(Object.fromEntries(measured)));

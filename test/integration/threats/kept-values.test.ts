@@ -148,7 +148,8 @@ descriptors:
   },
   'scopes of the memory store': () => {
     const table = new WindowTable();
-    return (scope) => table.add({ key: scope, scope, suffix: '', limit: HOURLY_LIMIT }, 1);
+    return (scope) =>
+      table.add({ key: scope, scope, suffix: '' }, { count: 1, limit: HOURLY_LIMIT });
   },
   'the cache of hashed values': () => {
     // Any file can be the secret.

@@ -79,13 +79,17 @@ test('long values take bounded memory in an outage, and crowd out no bill', TIME
 });
 
 // medium-values.extended.test.ts adds the other kinds, which together need a larger heap.
-test("medium values fill the caches, and fit the chart's heap", {
-  ...TIMEOUT,
-  tags: 'slow',
-}, () => {
-  const kinds = LIMIT_KINDS.filter(({ domain }) => domain === 'fixed' || domain === 'lockout');
-  return expectFullCachesToFit(kinds, CHART_OLD_SPACE_MIB);
-});
+test.each([1, 2])(
+  "medium values fill the caches of 1 of %i replicas, and fit the chart's heap",
+  {
+    ...TIMEOUT,
+    tags: 'slow',
+  },
+  (replicas) => {
+    const kinds = LIMIT_KINDS.filter(({ domain }) => domain === 'fixed' || domain === 'lockout');
+    return expectFullCachesToFit(kinds, CHART_OLD_SPACE_MIB, replicas);
+  },
+);
 
 // The hits of the mode `open` are not replayed, but a second ledger keeps them to absorb their refunds.
 test.for(['local', 'open'])(

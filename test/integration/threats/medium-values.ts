@@ -34,10 +34,11 @@ const PLACEHOLDER = '#'.repeat(ID_LENGTH);
 export async function expectFullCachesToFit(
   kinds: readonly LimitKind[],
   oldSpaceMib: number,
+  replicas = 1,
 ): Promise<void> {
   await using redis = await startRedis();
   await using link = await DistantLink.start(redis.port, 0);
-  const env = buildProbedEnv(oldSpaceMib);
+  const env = { ...buildProbedEnv(oldSpaceMib), LOCAL_LIMITER_REPLICAS: String(replicas) };
   const weir = await startSetup(SETUPS[0] as Setup, { redisPort: link.port, env });
   const bob = buildRequest(LIMIT_KINDS[0] as LimitKind, 'bob');
 
