@@ -37,12 +37,15 @@ export class RedisCommandError extends Error {
   /** The error reply from Redis, or null if Redis was not reached. */
   readonly replyError: string | null;
   readonly isTimeout: boolean;
+  /** This client closed the command's connection, because another server became the primary or the slot's owner. */
+  readonly hasMoved: boolean;
 
-  constructor(message: string, replyError: string | null, isTimeout: boolean) {
+  constructor(message: string, replyError: string | null, isTimeout: boolean, hasMoved: boolean) {
     super(message);
     this.name = 'RedisCommandError';
     this.replyError = replyError;
     this.isTimeout = isTimeout;
+    this.hasMoved = hasMoved;
   }
 }
 
@@ -65,6 +68,8 @@ export class RedisCommands {
   #connecting: Promise<Redis> | null = null;
   /** The client that is still connecting or logging in. */
   #opening: Redis | null = null;
+  /** Each connection attempt gets a new object, because its commands may fail after the next attempt has started. */
+  #attempt = { hasMoved: false };
   #isClosed = false;
   #node: string;
   /** The latest socket or discovery error. Every command that it fails reports it. */
@@ -77,7 +82,7 @@ export class RedisCommands {
     this.#node = formatRedisAddress(options.address);
     this.#source = createPrimarySource(options);
     this.#source.start({
-      onMoved: () => (this.#followsRedirections ? this.#retire() : this.#disconnect()),
+      onMoved: () => (this.#followsRedirections ? this.#retire() : this.#abandon()),
       onError: (error) => {
         this.#cause = error;
       },
@@ -86,10 +91,13 @@ export class RedisCommands {
 
   /** Decodes replies as strings. Rejects with a RedisCommandError, within a few seconds at most. */
   async call(command: string, args: readonly (string | number)[]): Promise<unknown> {
+    const reply = this.#send(command, args, true);
+    // `#send` has started an attempt if it needs one.
+    const attempt = this.#attempt;
     try {
-      return await this.#send(command, args, true);
+      return await reply;
     } catch (error) {
-      throw this.#toCommandError(error as Error);
+      throw this.#toCommandError(error as Error, attempt.hasMoved);
     }
   }
 
@@ -169,6 +177,7 @@ export class RedisCommands {
   }
 
   async #connect(): Promise<Redis> {
+    this.#attempt = { hasMoved: false };
     this.#cause = null;
     const address = await this.#findPrimary();
     this.#node = formatRedisAddress(address);
@@ -209,6 +218,11 @@ export class RedisCommands {
     return address;
   }
 
+  #abandon(): void {
+    this.#attempt.hasMoved = true;
+    this.#disconnect();
+  }
+
   /** Also ends a connection attempt, because a former primary may accept writes that are then lost. */
   #disconnect(): void {
     const redis = this.#redis;
@@ -225,7 +239,7 @@ export class RedisCommands {
     this.#lastReply.then(disconnect, disconnect);
   }
 
-  #toCommandError(error: Error): RedisCommandError {
+  #toCommandError(error: Error, hasMoved: boolean): RedisCommandError {
     const isFromRedis = isReplyError(error);
     // The socket or discovery error is more informative than "connection closed".
     const cause = isFromRedis ? error : (this.#cause ?? error);
@@ -239,6 +253,7 @@ export class RedisCommands {
       message,
       isFromRedis ? error.message : null,
       row.name === 'timed_out' || row.name === 'slow_lookup',
+      hasMoved && !isFromRedis,
     );
   }
 }

@@ -224,8 +224,9 @@ export class RedisSource implements CounterSource {
       return await this.#getConnection(firstBin).call(command, args);
     } catch (error) {
       const reply = getErrorReply(error);
-      if (this.#bins !== null && /^(?:MOVED|ASK|TRYAGAIN) /.test(reply))
-        throw createReshardingError();
+      const hasMoved =
+        (error as RedisCommandError).hasMoved || /^(?:MOVED|ASK|TRYAGAIN) /.test(reply);
+      if (this.#bins !== null && hasMoved) throw createReshardingError();
       if (!/^NOPERM |^ERR .*(?:ACL|can't run this command)/.test(reply))
         return rethrowAsUnavailable(error);
       const text = `cannot list keys: Weir's Redis user needs +scan +mget +eval +info (${reply})`;

@@ -1,17 +1,21 @@
 // @module-tag slow
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { BINS_DEFAULT, Bins } from '../../../src/counters/redis/cluster/bins.ts';
+import { SlotOwnerSource } from '../../../src/counters/redis/cluster/slot-owner-source.ts';
+import { RedisSource } from '../../../src/customers/usage/redis-source.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import type { MoveStep } from '../../support/redis/cluster-slots.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { SENTINEL_PRIMARY, startSentinelFixture } from '../../support/redis/sentinel-fixture.ts';
 import { startServerlessRedis } from '../../support/redis/serverless-redis.ts';
+import { parseTestSettings } from '../../support/settings.ts';
 import { until } from '../../support/waiting.ts';
 import { connect } from '../store/connect.ts';
 import { DECADE, omitPeriods, startUsageReplica } from './fixture.ts';
 
 const RULES = `  - { key: customer, rate_limit: { ${DECADE}, keep_periods: 1 } }`;
+const MOVED = 'slots of the Redis Cluster moved during the listing: start it again';
 
 /** Adds customers once Redis is reachable, and checks that each has a row. */
 async function expectListing(
@@ -46,8 +50,42 @@ test('lists all primaries of a cluster, and fails instead of missing the keys of
   };
   await cluster.reshard([slot], { from, to: from === seed ? second : seed, onStep });
   outcomes.push((await replica.listPage({ pageToken })).message);
-  const moved = 'slots of the Redis Cluster moved during the listing: start it again';
-  expect(outcomes).toEqual([`1 weir: ${moved}`, moved]);
+  expect(outcomes).toEqual([`1 weir: ${MOVED}`, MOVED]);
+});
+
+test.each([
+  ['logs in', { REDIS_AUTH: 'default:any' }],
+  ['awaits a reply', {}],
+])('reports a slot that moves while the listing %s, and then a real outage', async (_, env) => {
+  await using cluster = await startClusterFixture({ primaries: 2, hasReplicas: false });
+  const slot = new Bins(BINS_DEFAULT, '').slots[0] as number;
+  const from = await cluster.findOwner(slot);
+  const to = cluster.nodes().find((node) => node !== from) as RedisNode;
+  const { redis } = parseTestSettings({
+    ...env,
+    REDIS_TYPE: 'CLUSTER',
+    REDIS_URL: `127.0.0.1:${to.port}`,
+  });
+  const source = new RedisSource(redis!, '');
+  const find = vi.spyOn(SlotOwnerSource.prototype, 'find');
+  onTestFinished(() => {
+    find.mockRestore();
+    source.close();
+  });
+  await to.call('CLUSTER', 'SETSLOT', slot, 'IMPORTING', await from.text('CLUSTER', 'MYID'));
+
+  // A frozen owner cannot redirect, so only a poll of the topology reveals the move.
+  from.freeze();
+  const failure = source.prepare().catch((error: unknown) => error);
+  expect(await find.mock.results[0]?.value).toMatchObject({ port: from.port });
+  await to.call('CLUSTER', 'SETSLOT', slot, 'NODE', await to.text('CLUSTER', 'MYID'));
+  // After a stall, this resumes the fast polls.
+  await (find.mock.contexts[0] as SlotOwnerSource).find();
+  expect(await failure).toMatchObject({ code: 'conflict', message: MOVED });
+
+  await source.prepare();
+  await to.kill();
+  await expect(source.prepare()).rejects.toMatchObject({ code: 'unavailable' });
 });
 
 test('lists all shards of a serverless endpoint, which rejects scripts without keys', async () => {
