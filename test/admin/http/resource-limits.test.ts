@@ -86,7 +86,13 @@ describe('at the connection limit, a new connection', () => {
     const fourth = new Client(port);
     expect(await fourth.request('/livez')).toBe('HTTP/1.1 200');
     await expect.poll(() => second.isClosed).toBe(true);
-    expect([first.isClosed, third.isClosed, fourth.isClosed]).toEqual([false, false, false]);
+    // A second eviction means that a stray connection reached the port.
+    const counts = JSON.stringify(listener.connections.counts);
+    expect([first.isClosed, third.isClosed, fourth.isClosed], counts).toEqual([
+      false,
+      false,
+      false,
+    ]);
     expect(listener.connections.counts).toEqual({ evicted: 1, refused: 0 });
     expect(listener.connections.size).toBe(3);
   });
