@@ -13,6 +13,7 @@ import {
   ChargePolicy,
   type CounterStore,
 } from '../../src/limiter/counter-store.ts';
+import { testRounds } from '../support/runner/rounds.ts';
 import { fc } from '../support/seeded.ts';
 
 /** By key. */
@@ -50,10 +51,8 @@ function send(store: CounterStore, charges: readonly Charge[], policy: ChargePol
   return group;
 }
 
-test.each(['ALL_OR_NOTHING', 'STOP_WHEN_OVER'] as const)(
-  '%s matches an atomic store',
-  { tags: 'slow' },
-  (policy) => {
+for (const policy of ['ALL_OR_NOTHING', 'STOP_WHEN_OVER'] as const)
+  testRounds(`${policy} matches an atomic store`, { short: 15, long: 100 }, (numRuns) => {
     const request = fc.uniqueArray(fc.tuple(fc.nat(3), fc.integer({ min: -1, max: 3 })), {
       selector: ([key]) => key,
       minLength: 1,
@@ -78,9 +77,9 @@ test.each(['ALL_OR_NOTHING', 'STOP_WHEN_OVER'] as const)(
         }
         expect(refunded).not.toContain(LONGEST);
       }),
+      { numRuns },
     );
-  },
-);
+  });
 
 test.each([0, 3])(
   'an all-or-nothing request counts nothing if the shard of counter %i fails',

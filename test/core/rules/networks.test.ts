@@ -1,6 +1,7 @@
 import { BlockList, isIP, SocketAddress } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { formatNetwork, NetworkTable, parseNetwork } from '../../../src/core/rules/networks.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { deriveSeed } from '../../support/seeded.ts';
 
 const normalize = (network: string): string | null => {
@@ -65,11 +66,11 @@ describe('NetworkTable', () => {
   });
 });
 
-test('accepts the same addresses as Node', { tags: 'slow' }, () => {
+testRounds('accepts the same addresses as Node', { short: 20_000, long: 200_000 }, (size) => {
   const next = createRandom(deriveSeed(3));
   const parts = ['0', '1', 'db8', 'ffff', '12345', 'g', ':', ':', ':', '::', '.', '1.2.3.4'];
   let valid = 0;
-  for (let count = 0; count < 200_000; count++) {
+  for (let count = 0; count < size; count++) {
     const length = 1 + next(16);
     const address = Array.from({ length }, () => parts[next(parts.length)]).join('');
     const isAddress = isIP(address) !== 0;
@@ -77,7 +78,7 @@ test('accepts the same addresses as Node', { tags: 'slow' }, () => {
     if ((parseNetwork(address) !== null) !== isAddress)
       expect(address).toBe('an address on which Weir and Node agree');
   }
-  expect(valid).toBeGreaterThan(500);
+  expect(valid).toBeGreaterThan(size / 400);
 });
 
 /** A seeded random number generator. */

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { compileWildcard, matchesWildcard } from '../../../src/core/rules/wildcard.ts';
 import { WildcardList } from '../../../src/core/rules/wildcard-list.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 
 function createList(patterns: readonly string[]): WildcardList<string> {
@@ -9,19 +10,23 @@ function createList(patterns: readonly string[]): WildcardList<string> {
   return list;
 }
 
-test('finds the first matching pattern in any list of patterns', { tags: 'slow' }, () => {
-  const pattern = fc.stringMatching(/^[abé]{0,2}\*[abé*]{0,6}$/);
-  const patterns = fc.array(pattern, { minLength: 1, maxLength: 20 });
-  fc.assert(
-    fc.property(patterns, fc.stringMatching(/^[abcé]{0,14}$/), (candidates, text) => {
-      const first = candidates.find((candidate) =>
-        matchesWildcard(compileWildcard(candidate), text),
-      );
-      expect(createList(candidates).find(text)).toBe(first ?? null);
-    }),
-    { numRuns: 5000 },
-  );
-});
+testRounds(
+  'finds the first matching pattern in any list of patterns',
+  { short: 100, long: 5000 },
+  (numRuns) => {
+    const pattern = fc.stringMatching(/^[abé]{0,2}\*[abé*]{0,6}$/);
+    const patterns = fc.array(pattern, { minLength: 1, maxLength: 20 });
+    fc.assert(
+      fc.property(patterns, fc.stringMatching(/^[abcé]{0,14}$/), (candidates, text) => {
+        const first = candidates.find((candidate) =>
+          matchesWildcard(compileWildcard(candidate), text),
+        );
+        expect(createList(candidates).find(text)).toBe(first ?? null);
+      }),
+      { numRuns },
+    );
+  },
+);
 
 test('finds a pattern among thousands, and in a long text', () => {
   const list = createList(Array.from({ length: 2500 }, (_, index) => `*/${index}/*`));

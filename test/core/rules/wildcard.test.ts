@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { compileWildcard, matchesWildcard } from '../../../src/core/rules/wildcard.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 
 describe('matchesWildcard', () => {
@@ -17,15 +18,19 @@ describe('matchesWildcard', () => {
     expect(matchesWildcard(compileWildcard(pattern), text)).toBe(expected);
   });
 
-  it('agrees with a regular expression of the same pattern', { tags: 'slow' }, () => {
-    const letters = fc.stringMatching(/^[ab*]{0,8}$/);
-    fc.assert(
-      fc.property(letters, fc.stringMatching(/^[ab]{0,10}$/), (pattern, text) => {
-        fc.pre(pattern.includes('*'));
-        const expected = new RegExp(`^${pattern.replaceAll('*', '.*')}$`, 's').test(text);
-        expect(matchesWildcard(compileWildcard(pattern), text)).toBe(expected);
-      }),
-      { numRuns: 2000 },
-    );
-  });
+  testRounds(
+    'agrees with a regular expression of the same pattern',
+    { short: 100, long: 2000 },
+    (numRuns) => {
+      const letters = fc.stringMatching(/^[ab*]{0,8}$/);
+      fc.assert(
+        fc.property(letters, fc.stringMatching(/^[ab]{0,10}$/), (pattern, text) => {
+          fc.pre(pattern.includes('*'));
+          const expected = new RegExp(`^${pattern.replaceAll('*', '.*')}$`, 's').test(text);
+          expect(matchesWildcard(compileWildcard(pattern), text)).toBe(expected);
+        }),
+        { numRuns },
+      );
+    },
+  );
 });

@@ -34,7 +34,9 @@ export async function chargeAt(
   };
   batch.encode(writer, { routingKey: '', deadline: null, sequence: null });
   const reply = await redis.callBuffer('EVAL', SCRIPT, ...args, String(now));
-  expect(batch.read(reply)).toMatchObject({ kind: 'applied', clock: now });
+  const outcome = batch.read(reply);
+  expect(outcome).toMatchObject({ kind: 'applied', clock: now });
+  expect(outcome, 'a call without a deadline reports the run ID').not.toMatchObject({ runId: 0 });
   for (const group of groups) expect(batch.distribute(group, false)).toBeNull();
 }
 

@@ -1,6 +1,6 @@
 /** Redis must match the memory store for multi-counter requests with every policy, retries and refunds. */
 import { Redis } from 'ioredis';
-import { expect, test } from 'vitest';
+import { expect } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import {
   createConcurrencyWindow,
@@ -13,11 +13,10 @@ import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-
 import { type Charge, type ChargeGroup, ChargePolicy } from '../../../src/limiter/counter-store.ts';
 import { buildGroup, charge } from '../../contract/charges.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { chargeAt, copyGroup, createRandom } from './timed-script.ts';
 
-const REQUESTS = 600;
 const POLICIES = [ChargePolicy.ALL, ChargePolicy.STOP_WHEN_OVER, ChargePolicy.ALL_OR_NOTHING];
-const randomBelow = createRandom();
 
 /** Two limits for each algorithm. */
 const limits: readonly { readonly window: LimitWindow; readonly limit: number }[] = [20, 7].flatMap(
@@ -31,7 +30,7 @@ const limits: readonly { readonly window: LimitWindow; readonly limit: number }[
   ],
 );
 
-function randomCharge(): Charge {
+function randomCharge(randomBelow: (max: number) => number): Charge {
   const index = randomBelow(limits.length);
   return charge({
     key: `k${index}`,
@@ -60,24 +59,28 @@ function toReadings({ charges, requestId }: ChargeGroup): unknown[] {
   });
 }
 
-test(`matches the memory store for ${REQUESTS} random requests`, { tags: 'slow' }, async () => {
+testRounds('matches the memory store', { short: 600, long: 3000 }, async (requests) => {
+  const randomBelow = createRandom();
   await using server = await startRedis();
   const redis = new Redis(server.port);
   let now = Date.now();
   const memory = new MemoryCounterStore({ now: () => now });
   let last: ChargeGroup | null = null;
   let retries = 0;
-  for (let request = 0; request < REQUESTS; request += 1) {
+  for (let request = 0; request < requests; request += 1) {
     let sent: ChargeGroup;
     if (last !== null && randomBelow(2) === 0) {
       sent = randomBelow(2) === 0 ? createRefund(last) : copyGroup(last);
       retries += 1;
     } else {
       now += randomBelow(4) === 0 ? randomBelow(900_000) : randomBelow(3000);
-      sent = buildGroup(Array.from({ length: 1 + randomBelow(4) }, randomCharge), {
-        policy: POLICIES[randomBelow(POLICIES.length)] as ChargePolicy,
-        requestId: randomBelow(3) === 0 ? `r${request}` : '',
-      });
+      sent = buildGroup(
+        Array.from({ length: 1 + randomBelow(4) }, () => randomCharge(randomBelow)),
+        {
+          policy: POLICIES[randomBelow(POLICIES.length)] as ChargePolicy,
+          requestId: randomBelow(3) === 0 ? `r${request}` : '',
+        },
+      );
     }
     const copy = copyGroup(sent);
     // oxlint-disable-next-line no-await-in-loop

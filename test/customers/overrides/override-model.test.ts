@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Redis } from 'ioredis';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import { createOverrideController } from '../../../src/customers/overrides/override-controller.ts';
 import type { OverrideChange } from '../../../src/customers/overrides/override-set.ts';
 import { OverrideSync } from '../../../src/customers/overrides/override-sync.ts';
@@ -14,6 +14,7 @@ import { ReplicationHealth } from '../../../src/customers/replication/replicatio
 import { SnapshotKeeper } from '../../../src/customers/replication/snapshot-keeper.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { compileDomain } from '../../support/rules.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 import { connect } from '../store/connect.ts';
@@ -201,20 +202,25 @@ async function runHistory(world: World, steps: readonly Step[]): Promise<void> {
   }
 }
 
-test('replicas converge on the latest changes that any copy has', {
-  tags: 'slow',
-  timeout: RUNS * 5000,
-}, async () => {
-  const { redis } = connect((await startOwnRedis()).port);
-  const root = mkdtempSync(join(tmpdir(), 'weir-snapshot-'));
-  vi.useFakeTimers({ toFake: ['Date'] });
-  onTestFinished(() => {
-    vi.useRealTimers();
-    rmSync(root, { recursive: true, force: true });
-  });
-  const histories = fc.array(stepArbitrary, { minLength: 4, maxLength: 30, size: 'max' });
-  await fc.assert(
-    fc.asyncProperty(histories, (steps) => runHistory({ redis, root, texts: new Map() }, steps)),
-    { numRuns: RUNS, examples: [[UNKNOWN_OUTCOME]] },
-  );
-});
+testRounds(
+  'replicas converge on the latest changes that any copy has',
+  {
+    short: 3,
+    long: RUNS,
+    timeout: RUNS * 5000,
+  },
+  async (numRuns) => {
+    const { redis } = connect((await startOwnRedis()).port);
+    const root = mkdtempSync(join(tmpdir(), 'weir-snapshot-'));
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => {
+      vi.useRealTimers();
+      rmSync(root, { recursive: true, force: true });
+    });
+    const histories = fc.array(stepArbitrary, { minLength: 4, maxLength: 30, size: 'max' });
+    await fc.assert(
+      fc.asyncProperty(histories, (steps) => runHistory({ redis, root, texts: new Map() }, steps)),
+      { numRuns, examples: [[UNKNOWN_OUTCOME]] },
+    );
+  },
+);

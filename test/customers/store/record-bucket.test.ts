@@ -15,6 +15,7 @@ import {
   listRecords,
   packRecord,
 } from '../../../src/customers/store/record-bucket.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { deriveSeed } from '../../support/seeded.ts';
 
 // The low byte of č is a carriage return, which separates records, and 😀 sorts before ｚ only in UTF-16.
@@ -28,22 +29,26 @@ const record = fc.record({
   writeId: fc.constant('1.w'),
 });
 
-test('a bucket finds, lists and changes records as a Map does', { tags: 'slow' }, () => {
-  const property = fc.property(fc.array(record, { maxLength: 40, size: 'max' }), (changes) => {
-    const model = new Map(changes.map((change) => [change.name, change]));
-    const expected = [...model.values()].filter((entry) => entry.text !== '');
-    const bucket = changes.reduce(changeRecord, EMPTY_BUCKET);
-    for (const [name, entry] of model)
-      expect(findRecord(bucket, name)).toEqual(entry.text === '' ? undefined : entry);
-    const built = createBucket(expected.map(packRecord).join(''));
-    expect([bucket.count, bucket.digest]).toEqual([expected.length, built.digest]);
-    expect(listRecords(bucket)).toEqual(listRecords(built));
-    expect(new Set(listDomainRecords(bucket, 'shop'))).toEqual(
-      new Set(expected.filter(({ name }) => name.startsWith('shop\n'))),
-    );
-  });
-  fc.assert(property, { seed: deriveSeed(1), numRuns: 100 });
-});
+testRounds(
+  'a bucket finds, lists and changes records as a Map does',
+  { short: 10, long: 100 },
+  (numRuns) => {
+    const property = fc.property(fc.array(record, { maxLength: 40, size: 'max' }), (changes) => {
+      const model = new Map(changes.map((change) => [change.name, change]));
+      const expected = [...model.values()].filter((entry) => entry.text !== '');
+      const bucket = changes.reduce(changeRecord, EMPTY_BUCKET);
+      for (const [name, entry] of model)
+        expect(findRecord(bucket, name)).toEqual(entry.text === '' ? undefined : entry);
+      const built = createBucket(expected.map(packRecord).join(''));
+      expect([bucket.count, bucket.digest]).toEqual([expected.length, built.digest]);
+      expect(listRecords(bucket)).toEqual(listRecords(built));
+      expect(new Set(listDomainRecords(bucket, 'shop'))).toEqual(
+        new Set(expected.filter(({ name }) => name.startsWith('shop\n'))),
+      );
+    });
+    fc.assert(property, { seed: deriveSeed(1), numRuns });
+  },
+);
 
 test('a compressed bucket has the same records', () => {
   const records = Array.from({ length: 300 }, (_, index) => ({

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { OpenStreams } from '../../../src/protocol/http2/open-streams.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 
 interface Stream {
@@ -12,7 +13,7 @@ function expectSame(streams: OpenStreams<Stream>, map: ReadonlyMap<number, Strea
   expect([...streams.values()].toSorted(byId)).toEqual([...map.values()].toSorted(byId));
 }
 
-it('behaves like a Map', { tags: 'slow' }, () => {
+testRounds('behaves like a Map', { short: 10, long: 100 }, (numRuns) => {
   // Each step opens a stream with a higher ID, or closes one of the open streams.
   const step = fc.oneof(
     fc.record({ opens: fc.integer({ min: 1, max: 300 }) }),
@@ -41,6 +42,7 @@ it('behaves like a Map', { tags: 'slow' }, () => {
       for (let id = 1; id <= lastId; id += 2) expect(streams.get(id)).toBe(map.get(id));
       expectSame(streams, map);
     }),
+    { numRuns },
   );
 });
 

@@ -11,6 +11,7 @@ import { RateLimitRequestSchema } from '../../../src/gen/envoy/service/ratelimit
 import type { RateLimitUnit } from '../../../src/gen/envoy/type/v3/ratelimit_unit_pb.ts';
 import { decodeRateLimitRequest } from '../../../src/protocol/rls/decode-request.ts';
 import { MalformedMessageError } from '../../../src/protocol/rls/wire-reader.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { bytesField, concat, numberField, tag, textField } from './wire-bytes.ts';
 
@@ -130,12 +131,12 @@ const requestField = fc.oneof(
 const unusualMessage = fc.array(requestField, { maxLength: 8 }).map((fields) => concat(...fields));
 
 describe('decoding, compared with the generated code', () => {
-  it('reads what an encoder writes', { tags: 'slow' }, () => {
+  testRounds('reads what an encoder writes', { short: 50, long: RUNS.numRuns }, (numRuns) => {
     fc.assert(
       fc.property(message, (bytes) => {
         expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));
       }),
-      RUNS,
+      { numRuns },
     );
   });
 

@@ -1,12 +1,13 @@
 /** Compares the encoder with the code that protobuf-es generates, byte for byte. */
 import { create, toBinary } from '@bufbuild/protobuf';
-import { describe, expect, it } from 'vitest';
+import { describe, expect } from 'vitest';
 import type { JsonObject } from '../../../src/core/rules/limits-file.ts';
 import { isUnit } from '../../../src/core/rules/unit.ts';
 import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
 import type { Code, RateLimitResponse, Status } from '../../../src/core/verdict/response.ts';
 import { RateLimitResponseSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import { encodeRateLimitResponse } from '../../../src/protocol/rls/encode-response.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { rule } from './responses.ts';
 import { toHex } from './wire-bytes.ts';
@@ -80,14 +81,14 @@ function toLimitFields(
 }
 
 describe('encoding, compared with the generated code', () => {
-  it('writes the same bytes', { tags: 'slow' }, () => {
+  testRounds('writes the same bytes', { short: 100, long: 1000 }, (numRuns) => {
     fc.assert(
       fc.property(anyResponse, (response) => {
         expect(toHex(encodeRateLimitResponse(response))).toBe(
           toHex(encodeWithGeneratedCode(response)),
         );
       }),
-      { numRuns: 1000 },
+      { numRuns },
     );
   });
 });

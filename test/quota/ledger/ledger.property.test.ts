@@ -6,6 +6,7 @@ import { decodeCommand, encodeCommand } from '../../../src/quota/ledger/command-
 import { Ledger } from '../../../src/quota/ledger/ledger.ts';
 import { decodeLedger, encodeLedger, hashLedger } from '../../../src/quota/ledger/ledger-codec.ts';
 import { computeOutstanding } from '../../../src/quota/ledger/share.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { type RawCommand, rawCommand, resolveCommand } from './support/commands.ts';
 
@@ -62,12 +63,16 @@ function expectConserved(ledger: Ledger): void {
 }
 
 describe('after any commands', () => {
-  test('granted = used + returned + stranded + outstanding', { tags: 'slow' }, () => {
-    forAnyCommands(300, (list) => {
-      const ledger = new Ledger();
-      play(list, ledger, () => expectConserved(ledger));
-    });
-  });
+  testRounds(
+    'granted = used + returned + stranded + outstanding',
+    { short: 30, long: 300 },
+    (numRuns) => {
+      forAnyCommands(numRuns, (list) => {
+        const ledger = new Ledger();
+        play(list, ledger, () => expectConserved(ledger));
+      });
+    },
+  );
 
   test('no grant exceeds a limit', () => {
     let grants = 0;
@@ -94,106 +99,124 @@ describe('after any commands', () => {
     expect(grants).toBeGreaterThan(1000);
   });
 
-  test('total rates and bursts stay within limits that are never lowered', { tags: 'slow' }, () => {
-    forAnyCommands(300, (list) => {
-      const ledger = new Ledger();
-      const limits = new Map<string, { limit: number; burst: number }>();
-      const steady = list.filter(({ pick }) => pick !== 3 && pick !== 4);
-      let ts = 1_000_000;
-      for (const raw of steady) {
-        const command = resolveCommand(raw, ledger, (ts += Math.abs(raw.pause)));
-        if (command.kind === 'set-quota' && ledger.accounts.has(command.resource)) continue;
-        ledger.apply(command, 1);
-        for (const [name, account] of ledger.accounts) {
-          if (account.kind !== 'rate') continue;
-          const { limit, burst } = limits.get(name) ?? account.quota;
-          limits.set(name, { limit, burst });
-          expect(account.held.rate).toBeLessThanOrEqual(limit);
-          expect(account.held.burst).toBeLessThanOrEqual(burst);
+  testRounds(
+    'total rates and bursts stay within limits that are never lowered',
+    { short: 30, long: 300 },
+    (numRuns) => {
+      forAnyCommands(numRuns, (list) => {
+        const ledger = new Ledger();
+        const limits = new Map<string, { limit: number; burst: number }>();
+        const steady = list.filter(({ pick }) => pick !== 3 && pick !== 4);
+        let ts = 1_000_000;
+        for (const raw of steady) {
+          const command = resolveCommand(raw, ledger, (ts += Math.abs(raw.pause)));
+          if (command.kind === 'set-quota' && ledger.accounts.has(command.resource)) continue;
+          ledger.apply(command, 1);
+          for (const [name, account] of ledger.accounts) {
+            if (account.kind !== 'rate') continue;
+            const { limit, burst } = limits.get(name) ?? account.quota;
+            limits.set(name, { limit, burst });
+            expect(account.held.rate).toBeLessThanOrEqual(limit);
+            expect(account.held.burst).toBeLessThanOrEqual(burst);
+          }
         }
-      }
-    });
-  });
-
-  test('replaying the encoded commands yields the same bytes', { tags: 'slow' }, () => {
-    forAnyCommands(300, (list) => {
-      const original = new Ledger();
-      const commands = play(list, original);
-      const other = new Ledger();
-      for (const command of commands) {
-        const decoded = decodeCommand(encodeCommand(command));
-        expect(decoded).toEqual(command);
-        other.apply(decoded, 1);
-      }
-      expect(encodeToHex(other)).toBe(encodeToHex(original));
-      expect(hashLedger(other)).toBe(hashLedger(original));
-    });
-  });
-
-  test('a snapshot plus the later commands equals a full replay', { tags: 'slow' }, () => {
-    fc.assert(
-      fc.property(rawCommands, fc.nat(), (list, cut) => {
-        const complete = new Ledger();
-        const commands = play(list, complete);
-        const index = cut % commands.length;
-        const first = new Ledger();
-        for (const command of commands.slice(0, index)) first.apply(command, 1);
-        const restored = decodeLedger(encodeLedger(first));
-        expect(encodeToHex(restored)).toBe(encodeToHex(first));
-        const outcomes = commands.slice(index).map((command) => restored.apply(command, 1));
-        expect(outcomes).toEqual(commands.slice(index).map((command) => first.apply(command, 1)));
-        expect(encodeToHex(restored)).toBe(encodeToHex(complete));
-      }),
-      { numRuns: 300 },
-    );
-  });
-
-  test('time moves back only on set-time, and the generation never decreases', {
-    tags: 'slow',
-  }, () => {
-    forAnyCommands(100, (list) => {
-      const ledger = new Ledger();
-      let [time, generation] = [0, 0];
-      play(list, ledger, ({ command }) => {
-        const isSet = command.kind === 'set-time';
-        expect(ledger.time).toBe(isSet ? command.ts : Math.max(time, command.ts));
-        expect(ledger.generation).toBeGreaterThanOrEqual(generation);
-        time = ledger.time;
-        generation = ledger.generation;
       });
-    });
-  });
+    },
+  );
+
+  testRounds(
+    'replaying the encoded commands yields the same bytes',
+    { short: 30, long: 300 },
+    (numRuns) => {
+      forAnyCommands(numRuns, (list) => {
+        const original = new Ledger();
+        const commands = play(list, original);
+        const other = new Ledger();
+        for (const command of commands) {
+          const decoded = decodeCommand(encodeCommand(command));
+          expect(decoded).toEqual(command);
+          other.apply(decoded, 1);
+        }
+        expect(encodeToHex(other)).toBe(encodeToHex(original));
+        expect(hashLedger(other)).toBe(hashLedger(original));
+      });
+    },
+  );
+
+  testRounds(
+    'a snapshot plus the later commands equals a full replay',
+    { short: 30, long: 300 },
+    (numRuns) => {
+      fc.assert(
+        fc.property(rawCommands, fc.nat(), (list, cut) => {
+          const complete = new Ledger();
+          const commands = play(list, complete);
+          const index = cut % commands.length;
+          const first = new Ledger();
+          for (const command of commands.slice(0, index)) first.apply(command, 1);
+          const restored = decodeLedger(encodeLedger(first));
+          expect(encodeToHex(restored)).toBe(encodeToHex(first));
+          const outcomes = commands.slice(index).map((command) => restored.apply(command, 1));
+          expect(outcomes).toEqual(commands.slice(index).map((command) => first.apply(command, 1)));
+          expect(encodeToHex(restored)).toBe(encodeToHex(complete));
+        }),
+        { numRuns },
+      );
+    },
+  );
+
+  testRounds(
+    'time moves back only on set-time, and the generation never decreases',
+    { short: 10, long: 100 },
+    (numRuns) => {
+      forAnyCommands(numRuns, (list) => {
+        const ledger = new Ledger();
+        let [time, generation] = [0, 0];
+        play(list, ledger, ({ command }) => {
+          const isSet = command.kind === 'set-time';
+          expect(ledger.time).toBe(isSet ? command.ts : Math.max(time, command.ts));
+          expect(ledger.generation).toBeGreaterThanOrEqual(generation);
+          time = ledger.time;
+          generation = ledger.generation;
+        });
+      });
+    },
+  );
 });
 
 describe('corrupt bytes', () => {
-  test('are rejected unless they are a canonical ledger encoding', { tags: 'slow' }, () => {
-    const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
-    let rejectedCount = 0;
-    fc.assert(
-      fc.property(
-        rawCommands,
-        fc.array(change, { minLength: 1, maxLength: 3 }),
-        fc.nat(),
-        (list, changes, cut) => {
-          const ledger = new Ledger();
-          play(list, ledger);
-          const bytes = encodeLedger(ledger);
-          for (const [index, value] of changes) bytes[index % bytes.length] = value;
-          const candidate = cut % 3 === 0 ? bytes.subarray(0, cut % bytes.length) : bytes;
-          try {
-            expect(Buffer.from(encodeLedger(decodeLedger(candidate)))).toEqual(
-              Buffer.from(candidate),
-            );
-          } catch (error) {
-            if (!(error instanceof MalformedBytes)) throw error;
-            rejectedCount += 1;
-          }
-        },
-      ),
-      { numRuns: 1000 },
-    );
-    expect(rejectedCount).toBeGreaterThan(300);
-  });
+  testRounds(
+    'are rejected unless they are a canonical ledger encoding',
+    { short: 100, long: 1000 },
+    (numRuns) => {
+      const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
+      let rejectedCount = 0;
+      fc.assert(
+        fc.property(
+          rawCommands,
+          fc.array(change, { minLength: 1, maxLength: 3 }),
+          fc.nat(),
+          (list, changes, cut) => {
+            const ledger = new Ledger();
+            play(list, ledger);
+            const bytes = encodeLedger(ledger);
+            for (const [index, value] of changes) bytes[index % bytes.length] = value;
+            const candidate = cut % 3 === 0 ? bytes.subarray(0, cut % bytes.length) : bytes;
+            try {
+              expect(Buffer.from(encodeLedger(decodeLedger(candidate)))).toEqual(
+                Buffer.from(candidate),
+              );
+            } catch (error) {
+              if (!(error instanceof MalformedBytes)) throw error;
+              rejectedCount += 1;
+            }
+          },
+        ),
+        { numRuns },
+      );
+      expect(rejectedCount).toBeGreaterThan(0.3 * numRuns);
+    },
+  );
 
   test('make decodeCommand throw only MalformedBytes', () => {
     fc.assert(

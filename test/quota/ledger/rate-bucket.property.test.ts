@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { RateBucket } from '../../../src/quota/ledger/rate-bucket.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 
 const DAY_MS = 86_400_000;
@@ -46,52 +47,58 @@ describe('a token bucket', () => {
     expect(bucket.take(1, 4000)).toBe(true);
   });
 
-  test('accrues exactly floor(rate × time / unit) tokens, however often it is read', {
-    tags: 'slow',
-  }, () => {
-    fc.assert(
-      fc.property(unitMs, rate, fc.array(pause, { maxLength: 30 }), (unit, perUnit, pauses) => {
-        const bucket = new RateBucket(unit, { rate: perUnit, burst: LIMIT_MAX }, 0);
-        let now = 0;
-        let taken = 0n;
-        for (const pauseMs of pauses) {
-          now += pauseMs;
-          bucket.take(0, now);
-          // Drain the bucket each time, so that the burst does not cap it.
-          taken += BigInt(bucket.tokens);
-          const isCapped = bucket.tokens === LIMIT_MAX;
-          bucket.take(bucket.tokens, now);
-          if (isCapped) return;
-          expect(taken).toBe((BigInt(perUnit) * BigInt(now)) / BigInt(unit));
-        }
-      }),
-      { numRuns: 2000 },
-    );
-  });
-
-  test('allows at most burst + rate × time in any interval', { tags: 'slow' }, () => {
-    const step = fc.record({ pause, hits: fc.nat({ max: 200 }) });
-    fc.assert(
-      fc.property(unitMs, rate, burst, fc.array(step, { maxLength: 30 }), (unit, r, b, steps) => {
-        const bucket = new RateBucket(unit, { rate: r, burst: b }, 0);
-        const admitted: { at: number; hits: number }[] = [];
-        let now = 0;
-        for (const { pause: wait, hits } of steps) {
-          now += wait;
-          if (bucket.take(hits, now)) admitted.push({ at: now, hits });
-        }
-        admitted.forEach((from, first) => {
-          let sum = 0n;
-          for (const to of admitted.slice(first)) {
-            sum += BigInt(to.hits);
-            const earned = BigInt(r) * BigInt(to.at - from.at);
-            expect(sum * BigInt(unit)).toBeLessThanOrEqual(BigInt(b) * BigInt(unit) + earned);
+  testRounds(
+    'accrues exactly floor(rate × time / unit) tokens, however often it is read',
+    { short: 100, long: 2000 },
+    (numRuns) => {
+      fc.assert(
+        fc.property(unitMs, rate, fc.array(pause, { maxLength: 30 }), (unit, perUnit, pauses) => {
+          const bucket = new RateBucket(unit, { rate: perUnit, burst: LIMIT_MAX }, 0);
+          let now = 0;
+          let taken = 0n;
+          for (const pauseMs of pauses) {
+            now += pauseMs;
+            bucket.take(0, now);
+            // Drain the bucket each time, so that the burst does not cap it.
+            taken += BigInt(bucket.tokens);
+            const isCapped = bucket.tokens === LIMIT_MAX;
+            bucket.take(bucket.tokens, now);
+            if (isCapped) return;
+            expect(taken).toBe((BigInt(perUnit) * BigInt(now)) / BigInt(unit));
           }
-        });
-      }),
-      { numRuns: 1000 },
-    );
-  });
+        }),
+        { numRuns },
+      );
+    },
+  );
+
+  testRounds(
+    'allows at most burst + rate × time in any interval',
+    { short: 100, long: 1000 },
+    (numRuns) => {
+      const step = fc.record({ pause, hits: fc.nat({ max: 200 }) });
+      fc.assert(
+        fc.property(unitMs, rate, burst, fc.array(step, { maxLength: 30 }), (unit, r, b, steps) => {
+          const bucket = new RateBucket(unit, { rate: r, burst: b }, 0);
+          const admitted: { at: number; hits: number }[] = [];
+          let now = 0;
+          for (const { pause: wait, hits } of steps) {
+            now += wait;
+            if (bucket.take(hits, now)) admitted.push({ at: now, hits });
+          }
+          admitted.forEach((from, first) => {
+            let sum = 0n;
+            for (const to of admitted.slice(first)) {
+              sum += BigInt(to.hits);
+              const earned = BigInt(r) * BigInt(to.at - from.at);
+              expect(sum * BigInt(unit)).toBeLessThanOrEqual(BigInt(b) * BigInt(unit) + earned);
+            }
+          });
+        }),
+        { numRuns },
+      );
+    },
+  );
 
   test('predicts exactly when enough tokens will be available', () => {
     fc.assert(

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { divideFairly } from '../../../src/quota/ledger/water-filling.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 
 const LIMIT_MAX = 2 ** 32 - 1;
@@ -39,58 +40,70 @@ describe('water-filling', () => {
     expect(divideFairly(capacity, allClaims, floor)).toEqual(shares);
   });
 
-  test('distributes the smaller of the capacity and the total demand', { tags: 'slow' }, () => {
-    fc.assert(
-      fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
-        const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
-        const shares = divideFairly(capacity, allClaims, floor);
-        const wanted = sum(allClaims.map(({ wants }) => Math.max(wants, floorEach)));
-        expect(sum(shares)).toBe(Math.min(capacity, wanted));
-      }),
-      { numRuns: 2000 },
-    );
-  });
-
-  test('keeps each share between its floor and its demand', { tags: 'slow' }, () => {
-    fc.assert(
-      fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
-        const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
-        divideFairly(capacity, allClaims, floor).forEach((share, index) => {
-          expect(Number.isSafeInteger(share)).toBe(true);
-          expect(share).toBeGreaterThanOrEqual(floorEach);
-          expect(share).toBeLessThanOrEqual(Math.max(allClaims[index]!.wants, floorEach));
-        });
-      }),
-      { numRuns: 2000 },
-    );
-  });
-
-  test('gives a claim more per weight than another only if the other is satisfied', {
-    tags: 'slow',
-  }, () => {
-    fc.assert(
-      fc.property(
-        fc.nat({ max: 100_000 }),
-        claims,
-        fc.nat({ max: 50 }),
-        (capacity, allClaims, floor) => {
+  testRounds(
+    'distributes the smaller of the capacity and the total demand',
+    { short: 100, long: 2000 },
+    (numRuns) => {
+      fc.assert(
+        fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
           const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
           const shares = divideFairly(capacity, allClaims, floor);
-          const perWeight = (index: number, share: number): number =>
-            share / Math.max(WEIGHT_MIN, allClaims[index]!.weight);
-          for (let rich = 0; rich < allClaims.length; rich += 1) {
-            if (shares[rich]! <= floorEach) continue;
-            for (let poor = 0; poor < allClaims.length; poor += 1) {
-              const isSatisfied = shares[poor]! >= Math.max(floorEach, allClaims[poor]!.wants);
-              if (isSatisfied) continue;
-              // Allow for integer rounding of one unit on each side.
-              const richLess = perWeight(rich, shares[rich]! - 1);
-              expect(richLess).toBeLessThanOrEqual(perWeight(poor, shares[poor]! + 1) * (1 + 1e-6));
+          const wanted = sum(allClaims.map(({ wants }) => Math.max(wants, floorEach)));
+          expect(sum(shares)).toBe(Math.min(capacity, wanted));
+        }),
+        { numRuns },
+      );
+    },
+  );
+
+  testRounds(
+    'keeps each share between its floor and its demand',
+    { short: 100, long: 2000 },
+    (numRuns) => {
+      fc.assert(
+        fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
+          const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
+          divideFairly(capacity, allClaims, floor).forEach((share, index) => {
+            expect(Number.isSafeInteger(share)).toBe(true);
+            expect(share).toBeGreaterThanOrEqual(floorEach);
+            expect(share).toBeLessThanOrEqual(Math.max(allClaims[index]!.wants, floorEach));
+          });
+        }),
+        { numRuns },
+      );
+    },
+  );
+
+  testRounds(
+    'gives a claim more per weight than another only if the other is satisfied',
+    { short: 100, long: 2000 },
+    (numRuns) => {
+      fc.assert(
+        fc.property(
+          fc.nat({ max: 100_000 }),
+          claims,
+          fc.nat({ max: 50 }),
+          (capacity, allClaims, floor) => {
+            const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
+            const shares = divideFairly(capacity, allClaims, floor);
+            const perWeight = (index: number, share: number): number =>
+              share / Math.max(WEIGHT_MIN, allClaims[index]!.weight);
+            for (let rich = 0; rich < allClaims.length; rich += 1) {
+              if (shares[rich]! <= floorEach) continue;
+              for (let poor = 0; poor < allClaims.length; poor += 1) {
+                const isSatisfied = shares[poor]! >= Math.max(floorEach, allClaims[poor]!.wants);
+                if (isSatisfied) continue;
+                // Allow for integer rounding of one unit on each side.
+                const richLess = perWeight(rich, shares[rich]! - 1);
+                expect(richLess).toBeLessThanOrEqual(
+                  perWeight(poor, shares[poor]! + 1) * (1 + 1e-6),
+                );
+              }
             }
-          }
-        },
-      ),
-      { numRuns: 2000 },
-    );
-  });
+          },
+        ),
+        { numRuns },
+      );
+    },
+  );
 });

@@ -213,10 +213,10 @@ describe('replicas that prepay one counter', () => {
     return fleet;
   }
 
-  test.each([1, 2, 3, 4, 5, 6, 7, 8].map(deriveSeed))(
-    'never exceed the limit in a window, despite delayed and lost calls (seed %i)',
-    { tags: 'slow' },
-    (seed) => {
+  for (const [index, seed] of [1, 2, 3, 4, 5, 6, 7, 8].map(deriveSeed).entries())
+    test(`never exceed the limit in a window, despite delayed and lost calls (seed ${seed})`, {
+      tags: index === 0 ? [] : 'slow',
+    }, () => {
       const limit = [300, 500, 700, 1000][seed % 4] as number;
       const fleet = runFleet({
         seed,
@@ -230,8 +230,7 @@ describe('replicas that prepay one counter', () => {
       expect(Math.max(...sums)).toBeLessThanOrEqual(limit);
       expect(Math.min(...sums.slice(0, -1))).toBeGreaterThan(0);
       expect(fleet.spentHits).toBeGreaterThan(limit);
-    },
-  );
+    });
 
   test.each([100, 1000, 3000])(
     'allow at least 99% of a limit of %i under overload',

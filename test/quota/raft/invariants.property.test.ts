@@ -1,5 +1,6 @@
 /** Checks Raft's invariants under random event orders. The simulation's planted bugs show that they can fail. */
 import { describe, expect, test } from 'vitest';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { runAndHeal, runWithInvariants } from './support/random-run.ts';
 
@@ -30,23 +31,24 @@ describe('with message loss, delay, duplication and crashes', () => {
 });
 
 describe('after the faults stop', () => {
-  test.each([1, 3, 5] as const)(
-    '%i voters elect one leader and apply the same log',
-    { tags: 'slow' },
-    (voters) => {
-      fc.assert(
-        fc.property(events, (sequence) => {
-          const { hosts } = runAndHeal({ voters, events: sequence });
-          const nodes = [...hosts.values()].map(({ node }) => node);
-          expect(nodes.filter((node) => node?.role.kind === 'leader')).toHaveLength(1);
-          const machines = new Set(
-            [...hosts.values()].map(({ stateMachine }) => stateMachine.join(' ')),
-          );
-          expect(machines.size).toBe(1);
-          expect([...machines][0]).toMatch(/healed$/);
-        }),
-        { numRuns: 100 },
-      );
-    },
-  );
+  for (const voters of [1, 3, 5] as const)
+    testRounds(
+      `${voters} voters elect one leader and apply the same log`,
+      { short: 15, long: 100 },
+      (numRuns) => {
+        fc.assert(
+          fc.property(events, (sequence) => {
+            const { hosts } = runAndHeal({ voters, events: sequence });
+            const nodes = [...hosts.values()].map(({ node }) => node);
+            expect(nodes.filter((node) => node?.role.kind === 'leader')).toHaveLength(1);
+            const machines = new Set(
+              [...hosts.values()].map(({ stateMachine }) => stateMachine.join(' ')),
+            );
+            expect(machines.size).toBe(1);
+            expect([...machines][0]).toMatch(/healed$/);
+          }),
+          { numRuns },
+        );
+      },
+    );
 });

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import type { Charge } from '../../../src/limiter/counter-store.ts';
 import { group, type TestCharge } from '../../contract/charges.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { LeasedFleet, type LeasedReplica } from './leased-fleet.ts';
 
@@ -107,22 +108,24 @@ async function chargeAndWait(
 }
 
 describe('replicas that share limits', () => {
-  test('never exceed a limit under any mix of charges, refunds and partitions', {
-    tags: 'slow',
-  }, async () => {
-    await fc.assert(
-      fc.asyncProperty(
-        fc.array(arbitraryStep, { minLength: 20, maxLength: 120 }),
-        async (steps) => {
-          const fleet = new LeasedFleet(...NAMES);
-          const checker = new LimitChecker(fleet);
-          const replicas = NAMES.map((name) => fleet.replica(name));
-          for (const step of steps) await runStep(step, { fleet, checker, replicas });
-        },
-      ),
-      { numRuns: 150 },
-    );
-  });
+  testRounds(
+    'never exceed a limit under any mix of charges, refunds and partitions',
+    { short: 8, long: 150 },
+    async (numRuns) => {
+      await fc.assert(
+        fc.asyncProperty(
+          fc.array(arbitraryStep, { minLength: 20, maxLength: 120 }),
+          async (steps) => {
+            const fleet = new LeasedFleet(...NAMES);
+            const checker = new LimitChecker(fleet);
+            const replicas = NAMES.map((name) => fleet.replica(name));
+            for (const step of steps) await runStep(step, { fleet, checker, replicas });
+          },
+        ),
+        { numRuns },
+      );
+    },
+  );
 
   test('allow the whole limit when all of them have demand', async () => {
     const fleet = new LeasedFleet(...NAMES);

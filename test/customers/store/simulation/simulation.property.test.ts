@@ -1,11 +1,11 @@
 /** STORE_SEEDS=1000 runs more seeds. */
-// @module-tag slow
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { createBugEnv, type SourceBug } from '../../../support/planted-bug.ts';
+import { testRounds } from '../../../support/runner/rounds.ts';
 import { deriveSeed } from '../../../support/seeded.ts';
 import { connect } from '../connect.ts';
 import { simulateDoubleFault } from './double-faults.ts';
@@ -82,22 +82,37 @@ const BUGS: readonly (SourceBug & { name: string; seed: number; finding: string 
   },
 ];
 
-test('after a loss and a second fault, the newest intent wins', async () => {
-  const { redis } = connect((await startOwnRedis()).port);
-  for (let run = 0; run < 2 * SEEDS; run += 1) await simulateDoubleFault(redis, deriveSeed(run));
-});
+testRounds(
+  'after a loss and a second fault, the newest intent wins',
+  { short: 1, long: 2 * SEEDS },
+  async (runs) => {
+    const { redis } = connect((await startOwnRedis()).port);
+    for (let run = 0; run < runs; run += 1) await simulateDoubleFault(redis, deriveSeed(run));
+  },
+);
 
-test('replicas converge on every acknowledged write', { timeout: SEEDS * 40_000 }, async () => {
-  const { redis } = connect((await startOwnRedis()).port);
-  let acknowledged = 0;
-  for (let run = 0; run < SEEDS; run += 1) acknowledged += await simulate(redis, deriveSeed(run));
-  expect(acknowledged).toBeGreaterThan(3 * SEEDS);
-});
+testRounds(
+  'replicas converge on every acknowledged write',
+  { short: 1, long: SEEDS, timeout: SEEDS * 40_000 },
+  async (runs) => {
+    const { redis } = connect((await startOwnRedis()).port);
+    let acknowledged = 0;
+    for (let run = 0; run < runs; run += 1) acknowledged += await simulate(redis, deriveSeed(run));
+    // The faults of a single run may leave few writes.
+    if (runs === SEEDS) expect(acknowledged).toBeGreaterThan(3 * SEEDS);
+  },
+);
 
-test.each(BUGS)('finds the planted bug: $name', async ({ seed, finding, ...bug }) => {
-  const { port } = await startOwnRedis();
-  const kind = finding === 'outdated intent' ? 'double-faults' : 'faults';
-  const args = [MAIN, kind, String(port), String(seed), '1'];
-  const { stdout } = await promisify(execFile)(process.execPath, args, { env: createBugEnv(bug) });
-  expect(stdout).toContain(finding);
-});
+test.each(BUGS)(
+  'finds the planted bug: $name',
+  { tags: 'slow' },
+  async ({ seed, finding, ...bug }) => {
+    const { port } = await startOwnRedis();
+    const kind = finding === 'outdated intent' ? 'double-faults' : 'faults';
+    const args = [MAIN, kind, String(port), String(seed), '1'];
+    const { stdout } = await promisify(execFile)(process.execPath, args, {
+      env: createBugEnv(bug),
+    });
+    expect(stdout).toContain(finding);
+  },
+);

@@ -5,13 +5,13 @@
  *
  * Use `STORAGE_RUNS=100000 TEST_SEED=7` for more runs or another seed.
  */
-// @module-tag slow
-import { expect, test } from 'vitest';
+import { expect } from 'vitest';
 import {
   type OpenedStorage,
   RaftStorage,
 } from '../../../../src/quota/peers/storage/raft-storage.ts';
 import { StorageError } from '../../../../src/quota/peers/storage/storage-error.ts';
+import { testRounds } from '../../../support/runner/rounds.ts';
 import { SEED } from '../../../support/seeded.ts';
 import {
   CrashError,
@@ -138,11 +138,12 @@ class CrashRun {
   }
 }
 
-test(
-  `restores the acknowledged or the in-flight state after any crash (${RUNS} runs)`,
-  async () => {
+testRounds(
+  'restores the acknowledged or the in-flight state after any crash',
+  { short: 30, long: RUNS, timeout: 60_000 + RUNS * RUN_MS_MAX * RESTARTS },
+  async (runs) => {
     const total: FaultCounts = { crashes: 0, torn: 0, later: 0, failed: 0 };
-    for (let i = 0; i < RUNS; i++) {
+    for (let i = 0; i < runs; i++) {
       const crashRun = new CrashRun(SEED * 1_000_003 + i);
       await crashRun.run();
       for (const key of ['crashes', 'torn', 'later', 'failed'] as const) {
@@ -150,10 +151,9 @@ test(
       }
     }
     // Verifies that the runs exercised each kind of fault.
-    expect(total.crashes).toBeGreaterThan(RUNS);
-    expect(total.torn).toBeGreaterThan(RUNS / 10);
-    expect(total.later).toBeGreaterThan(RUNS / 10);
-    expect(total.failed).toBeGreaterThan(RUNS / 10);
+    expect(total.crashes).toBeGreaterThan(runs);
+    expect(total.torn).toBeGreaterThan(runs / 10);
+    expect(total.later).toBeGreaterThan(runs / 10);
+    expect(total.failed).toBeGreaterThan(runs / 10);
   },
-  60_000 + RUNS * RUN_MS_MAX * RESTARTS,
 );
