@@ -1,5 +1,5 @@
 /** Generates config/limits.schema.json, the JSON Schema for editors, from the field table. */
-import { CONFLICTS, type Trait } from '../../src/config/schema/conflicts.ts';
+import { CONFLICTS, EXEMPTION_CONFLICTS, type Trait } from '../../src/config/schema/conflicts.ts';
 import { FIELD_TABLE, getDescription } from '../../src/config/schema/field-table.ts';
 import type { Field, Level } from '../../src/config/schema/field-types.ts';
 import { formatChoices, isRequiredAt, mayBeNull } from '../../src/config/schema/fields.ts';
@@ -37,12 +37,23 @@ const DESCRIPTOR_CONFLICTS = ERRORS.filter(([, other]) => other.isOnDescriptor).
     ].map((limit) => ({ allOf: [limit, buildTraitSchema(other)] })),
 );
 
+const INVALID_EXEMPTION: Schema = {
+  ...buildTraitSchema({ key: 'exempt', when: true }),
+  anyOf: EXEMPTION_CONFLICTS.map(buildTraitSchema),
+};
+
 /** A level is a kind of YAML map in a limits file. `buildMapSchema` adds the properties to these schemas. */
 const LEVELS: Readonly<Record<Exclude<Level, 'root' | 'other'>, Schema>> = {
   descriptor: {
     description: 'A rule that matches one entry of a descriptor.',
     type: 'object',
-    not: { anyOf: [{ required: ['rate_limit', 'rate_limits'] }, ...DESCRIPTOR_CONFLICTS] },
+    not: {
+      anyOf: [
+        { required: ['rate_limit', 'rate_limits'] },
+        ...DESCRIPTOR_CONFLICTS,
+        INVALID_EXEMPTION,
+      ],
+    },
   },
   rate_limit: { description: 'Requests per unit of time, or unlimited.', ...LIMIT },
   rate_limits: { description: 'One limit in a rate_limits list.', ...LIMIT },

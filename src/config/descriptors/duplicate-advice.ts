@@ -21,12 +21,13 @@ export const SAME_WINDOW_WARNING =
 
 export function describeSibling(item: TreeMap, index: number, valueCount: number): Sibling {
   const { rate_limit: limit } = item;
+  const isExempt = item['exempt'] === true;
   return {
     index,
     hasSeveralValues: valueCount > 1,
     hasChildren: Array.isArray(item['descriptors']),
-    hasRateLimit: isTreeMap(limit) || Array.isArray(item['rate_limits']),
-    isUnlimited: isTreeMap(limit) && limit['unlimited'] === true,
+    hasRateLimit: isExempt || isTreeMap(limit) || Array.isArray(item['rate_limits']),
+    isUnlimited: isExempt || (isTreeMap(limit) && limit['unlimited'] === true),
     hasConcurrent: isTreeMap(item['concurrent']),
   };
 }

@@ -54,6 +54,21 @@ export const CONFLICTS: readonly Conflict[] = [
   { trait: { key: 'suggest', when: true }, others: [UNLIMITED, LEASED, METERED], isIgnored: true },
 ];
 
+/** The keys that a descriptor with `exempt: true` cannot have. */
+export const EXEMPTION_CONFLICTS: readonly Trait[] = [
+  { key: 'rate_limit' },
+  { key: 'rate_limits' },
+  { key: 'concurrent' },
+  { key: 'shadow_mode', when: true },
+  { key: 'quota_mode', when: true },
+];
+
+export function findExemptionConflicts(descriptor: TreeMap): string[] {
+  return EXEMPTION_CONFLICTS.flatMap(({ key, when }) =>
+    matches(descriptor[key], when) ? key : [],
+  );
+}
+
 interface FoundConflict {
   readonly key: string;
   readonly message: string;

@@ -218,14 +218,16 @@ export class TreeReader {
   #checkKeyUsage(name: string, entry: Entry, field: Field, level: Level): void {
     // `level` is `other` inside an unexpected map. The map gets its own error, so its keys are not reported.
     if (level !== 'other' && getDescription(field, level) === undefined) {
-      const message = `'${name}' has no effect here: it belongs in ${describeLocations(field)}`;
+      const isExemption = name === 'exempt' && (level === 'rate_limit' || level === 'rate_limits');
+      const fix = isExemption ? `. Replace the whole ${level} with exempt: true` : '';
+      const message = `'${name}' has no effect here: it belongs in ${describeLocations(field)}${fix}`;
       // A misplaced key is an error, because the intended limit would not be enforced. If Weir 0.1.0 accepted the key
       // at this level, it gets only a warning, so that old files still load.
       if (!isStrictKey(field) && !isStrictLevel(level)) this.#walk.warn(entry.key, message);
       else {
         this.#walk.error(entry.key, message);
         // A misplaced key that takes a map or a list may hold the `unit` and `requests_per_unit` that its parent lacks.
-        if (field.innerLevel !== undefined)
+        if (field.innerLevel !== undefined || isExemption)
           for (const limitKey of REQUIRED_LIMIT_KEYS) this.#walk.suppressSibling(limitKey);
       }
     }

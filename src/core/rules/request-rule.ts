@@ -26,6 +26,8 @@ const INHERITANCE: Readonly<
   burst: 'never',
   warnsNear: 'never',
   suggests: 'never',
+  // An exemption yields only to a supplied limit of 0.
+  isExemption: 'never',
 };
 const INHERITANCE_ROWS = Object.entries(INHERITANCE) as [keyof LimitOptions, string][];
 

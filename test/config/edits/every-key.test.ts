@@ -13,6 +13,7 @@ const NEEDS: Readonly<Record<string, readonly [limit: Tree, descriptor?: Tree]>>
   values: [{}, { value: undefined }],
   cidr: [{}, { value: undefined }],
   rate_limits: [{}, { rate_limit: undefined }],
+  exempt: [{}, { rate_limit: undefined }],
 };
 
 function build(level: Level, name: string, value: unknown, requests = 9) {

@@ -21,6 +21,7 @@ const TEMPLATES: Readonly<Partial<Record<Level, string>>> = {
 /** Templates for keys that require or exclude other keys. */
 const KEY_TEMPLATES: Readonly<Record<string, string>> = {
   rate_limits: '{key: k, @}',
+  exempt: '{key: k, @}',
   share_threshold: "{key: k, value: 'v*', rate_limit: {unit: day, requests_per_unit: 7}, @}",
   unlimited: '{key: k, rate_limit: {@}}',
   burst: '{key: k, rate_limit: {unit: day, requests_per_unit: 7, algorithm: token_bucket, @}}',
