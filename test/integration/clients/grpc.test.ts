@@ -52,6 +52,14 @@ const UNREACHABLE: Recipe = {
 };
 const CLIENT_ERRORS = copyRecipe(REFUNDS, 'INVALID_ARGUMENT');
 
+const HTTP_CASES = [
+  { title: 'Limit per user', type: 'application/problem+json', hasRetryAfter: true },
+  { title: 'Monthly quota', type: 'text/plain', hasRetryAfter: false },
+].map((row) => ({
+  ...row,
+  recipe: useGrpcDefaults(copyRecipe(findRecipe(row.title), 'over HTTP')),
+}));
+
 const CODES: Readonly<Record<number, Code>> = {
   200: Code.OK,
   401: Code.UNAUTHENTICATED,
@@ -145,7 +153,7 @@ function connect(url: string, recipe: Recipe, more: Record<string, string> = {})
 describeWithEnvoy('a gRPC client', (envoyPath) => {
   const refunds = [...REFUND_CASES.map(({ recipe }) => recipe), UNREACHABLE, CLIENT_ERRORS];
   const gateway = new Gateway(envoyPath, {
-    recipes: [...listVariants(RECIPES), ...refunds],
+    recipes: [...listVariants(RECIPES), ...refunds, ...HTTP_CASES.map(({ recipe }) => recipe)],
     startApplication,
     adaptBootstrap,
   });
@@ -161,6 +169,22 @@ describeWithEnvoy('a gRPC client', (envoyPath) => {
       await using client = connect(gateway.getUrl(recipe), recipe, { 'x-code': name });
       for (let sent = 0; sent <= recipe.sample.allowed; sent++)
         expect(await gateway.withReport(client.send)).toMatchObject({ status: Code[name] });
+    },
+  );
+
+  test.each(HTTP_CASES)(
+    '$title: an HTTP client of the same site gets its usual 429',
+    async ({ recipe, type, hasRetryAfter }) => {
+      const url = gateway.getUrl(recipe);
+      await using client = connect(url, recipe);
+      for (let sent = 0; sent < recipe.sample.allowed; sent++) await client.send();
+      const { status, headers, body } = await fetch(url, { headers: recipe.sample.headers });
+      await body?.cancel();
+      expect([status, headers.get('content-type'), headers.has('retry-after')]).toEqual([
+        429,
+        type,
+        hasRetryAfter,
+      ]);
     },
   );
 

@@ -47,7 +47,7 @@ const parseGuideBlock = (gateway: Gateway, text: string): Resource =>
 
 /** The recipe of each limited path. The guides show the patches for /login and /upload. */
 export const ROUTE_RECIPES = {
-  login: 'Limit per IP address',
+  login: 'Limit logins per address',
   signin: 'Limit failed logins',
   upload: 'Concurrency limit',
 };

@@ -52,7 +52,7 @@ interface Setup {
 
 const BEHIND_PROXY = readCodeBlock(ADDRESSES, 'xff_num_trusted_hops');
 const ADDRESS = findRecipe('Limit each address on every path');
-const LOGINS = findRecipe('Limit per IP address');
+const LOGINS = findRecipe('Limit logins per address');
 const FAILED_LOGINS = findRecipe('Limit failed logins');
 const BUDGET = findRecipe('Charge after the response');
 

@@ -3,17 +3,19 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Ajv } from 'ajv';
 import { describe, expect, test } from 'vitest';
-import { parse } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { CLI_SCRIPT } from '../../support/cli-script.ts';
 import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.ts';
-import { readLimitsFiles, sendUntilRejected } from '../../support/docs/limits-page.ts';
+import { readListBlock } from '../../support/docs/combine-recipes.ts';
+import { findRecipe, readLimitsFiles, sendUntilRejected } from '../../support/docs/limits-page.ts';
 import { runShell } from '../../support/docs/page-shell.ts';
 import { expectDocumentedRun, runInProject } from '../../support/docs/project.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { useRecipes } from '../../support/servers/adapt-bootstrap.ts';
 import { readBootstrap } from '../../support/servers/envoy-bootstrap.ts';
+import { FILTER } from '../../support/servers/envoy-listeners.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
 import { startEnvoyFixture } from '../envoy/fixture.ts';
 
@@ -33,11 +35,12 @@ async function expectStrictCheck(
   path: string,
   files: Record<string, string>,
   envoy: string,
+  flags: readonly string[] = [],
 ): Promise<void> {
   const bootstrap = readBootstrap('basic.yaml');
   useRecipes(bootstrap, [{ domain: 'shop', envoy }]);
   const { code, printed } = await runInProject(
-    ['check', path, '--envoy', 'envoy.json', '--strict'],
+    ['check', path, '--envoy', 'envoy.json', '--strict', ...flags],
     {
       ...files,
       'envoy.json': JSON.stringify(bootstrap),
@@ -126,28 +129,55 @@ describe('staging and production', () => {
 describeWithEnvoy('a file for each team', (envoyPath) => {
   const files = readFiles('team');
   const { 'limits/search.yaml': search = '', 'limits/checkout.yaml': checkout = '' } = files;
-  const envoy = readBlock('routes:');
+  const rate_limits = ['search', 'checkout'].flatMap(
+    (team) => parse(findRecipe('Limit per route').envoy.replaceAll('checkout', team)).rate_limits,
+  );
+  const { typed_per_filter_config: lists, routes } = readListBlock('envoy').virtual_hosts[0];
+  const searchRoute = {
+    ...routes[0],
+    match: { prefix: '/search', case_sensitive: false },
+    typed_per_filter_config: {
+      [FILTER]: { ...lists[FILTER], domain: 'search', rate_limits: rate_limits.slice(0, 1) },
+    },
+  };
 
-  test('passes the strict Envoy check', () => expectStrictCheck('limits', files, envoy));
+  describe.each([
+    { layout: 'one domain', domain: 'shop', envoy: stringify({ rate_limits }) },
+    {
+      layout: 'separate domains',
+      domain: 'search',
+      envoy: stringify({ rate_limits: rate_limits.slice(1), routes: [searchRoute] }),
+    },
+  ])('in $layout', ({ domain, envoy }) => {
+    const isMerged = domain === 'shop';
+    const own = search.replace('domain: shop', `domain: ${domain}`);
 
-  test('counts separately, and survives a broken file', { timeout: 180_000 }, async () => {
-    await using fixture = await startEnvoyFixture({
-      envoyPath,
-      files: { 'search.yaml': search, 'checkout.yaml': checkout },
-      adapt: (bootstrap) => useRecipes(bootstrap, [{ domain: 'shop', envoy }]),
+    test('passes the strict Envoy check', () =>
+      expectStrictCheck(
+        'limits',
+        { ...files, 'limits/search.yaml': own },
+        envoy,
+        isMerged ? ['--merge-domains'] : [],
+      ));
+
+    test('counts separately, and survives a broken file', { timeout: 180_000 }, async () => {
+      await using fixture = await startEnvoyFixture({
+        envoyPath,
+        files: { 'search.yaml': own, 'checkout.yaml': checkout },
+        env: { MERGE_DOMAIN_CONFIG: String(isMerged) },
+        adapt: (bootstrap) => useRecipes(bootstrap, [{ domain: 'shop', envoy }]),
+      });
+      const exhaust = (path: string) =>
+        sendUntilRejected(async () => (await fixture.envoy.get(path)).status === 429);
+      await ensureTimeInWindow(3600, ROOM_SECONDS);
+      expect(await exhaust('/search')).toBe('100 allowed, then rejected');
+
+      fixture.service.write('checkout.yaml', checkout.replace('unit: hour', 'unit: huor'));
+      fixture.service.write('search.yaml', own.replace('100', '108'));
+      await expect.poll(() => fixture.service.get('debug', '/rlconfig')).toMatch(/search.*=108\b/);
+      expect(await exhaust('/checkout')).toBe('5 allowed, then rejected');
+      // The rejected search has counted too.
+      expect(await exhaust('/search')).toBe('7 allowed, then rejected');
     });
-    const exhaust = (path: string, user: string) =>
-      sendUntilRejected(
-        async () => (await fixture.envoy.get(path, { 'x-user-id': user })).status === 429,
-      );
-    await ensureTimeInWindow(3600, ROOM_SECONDS);
-    expect(await exhaust('/checkout', 'ann')).toBe('5 allowed, then rejected');
-    expect(await exhaust('/search', 'ann')).toBe('100 allowed, then rejected');
-
-    fixture.service.write('checkout.yaml', checkout.replace('unit: hour', 'unit: huor'));
-    fixture.service.write('search.yaml', search.replace('100', '7'));
-    await expect.poll(() => fixture.service.get('debug', '/rlconfig')).toMatch(/^search.*=7\b/m);
-    expect(await exhaust('/checkout', 'bob')).toBe('5 allowed, then rejected');
-    expect(await exhaust('/search', 'bob')).toBe('7 allowed, then rejected');
   });
 });

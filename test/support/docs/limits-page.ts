@@ -72,7 +72,14 @@ export function listLlmRecipes(): Example[] {
   ];
 }
 
-export const listEverydayLimits = (): Example[] => parseExamples(EVERYDAY_PAGE);
+/** A recipe that prints only a route uses the list of the first recipe. */
+export function listEverydayLimits(): Example[] {
+  const recipes = parseExamples(EVERYDAY_PAGE);
+  const { envoy: list } = recipes[0] as Example;
+  return recipes.map((recipe) =>
+    recipe.envoy.startsWith('routes:') ? { ...recipe, envoy: list + recipe.envoy } : recipe,
+  );
+}
 
 export const listRecipes = (): Example[] => [
   ...listEverydayLimits(),

@@ -25,3 +25,6 @@ export async function runShell(
     rmSync(cwd, { recursive: true });
   }
 }
+
+/** Makes the output of `uniq -c` comparable, because its padding differs between systems. */
+export const collapseSpaces = (output: string): string => output.trim().replaceAll(/\s+/g, ' ');

@@ -107,7 +107,7 @@ function exemptFromAddressFilter(): Configuration {
 }
 
 function exemptNetworkFromLogins(): Configuration {
-  const { envoy, limits } = findRecipe('Limit per IP address');
+  const { envoy, limits } = findRecipe('Limit logins per address');
   const file = parse(limits);
   file.descriptors[0].descriptors.push(
     ...parse(readCodeBlock('reference/address-limits.md', 'cidr')),
@@ -199,6 +199,7 @@ function buildStarterLimits(): string {
 
 const PER_KEY = findRecipe('Limit per API key, and more strictly on one path');
 const ANONYMOUS = 'Limit anonymous clients by address and signed-in ones by user';
+const COSTS = findRecipe('Make some requests cost more');
 const PATTERN = findRecipe('Limit paths that match a pattern');
 const GRPC_METHOD = String.raw`/shop\.Orders/Get(\?\C*)?`;
 const PROMPT = { path: GENERATION_PATH, headers: ANN, isReported: true } as const;
@@ -246,7 +247,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
       'also limit addresses before authentication',
       'Each rate limit filter has its own list',
     ],
-    ...combineRecipes('API keys with plans', 'Limit per IP address'),
+    ...combineRecipes('API keys with plans', 'Limit logins per address'),
     adaptListener: addAuthentication,
     steps: [
       { path: '/login', headers: { authorization: 'Bearer wrong' }, allowed: 5, status: 401 },
@@ -320,6 +321,21 @@ export const ADAPTATIONS: readonly Adaptation[] = [
       { path: '/cart', headers: ANN, allowed: 3 },
       { path: '/checkout', headers: ANN, allowed: 0 },
       { path: '/checkout', allowed: 10 },
+    ],
+  },
+  {
+    follows: ['guard each header with in', 'Give each path its own matches'],
+    envoy: stringify(
+      editLists(parse(COSTS.envoy), ([item]) => [
+        { ...item, ...parse(readCodeBlock(EVERYDAY, 'x-batch')) },
+      ]),
+    ),
+    limits: COSTS.limits.replace(': 100', ': 10'),
+    steps: [
+      { path: '/search', headers: ANN, allowed: 2 },
+      { path: '/users/7/orders', headers: BOB, allowed: 2 },
+      { headers: { 'x-user-id': 'cy', 'x-batch': 'true' }, allowed: 2 },
+      { headers: { 'x-user-id': 'di' }, allowed: 10 },
     ],
   },
   {
