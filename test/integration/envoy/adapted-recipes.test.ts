@@ -1,4 +1,7 @@
 /** Follows the sentences that tell the reader to copy, combine or move parts of recipes. */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { json, text } from 'node:stream/consumers';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { analyze, CLEAN } from '../../check/envoy/support.ts';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
@@ -114,16 +117,22 @@ describeWithEnvoy('adapted recipes', (envoyPath) => {
   afterAll(() => resources.disposeAsync());
   beforeEach(() => ensureTimeInWindow(86_400, 60));
 
-  function send({ domain }: Setup, { path = '/', headers, isHeld }: Step): Promise<Response> {
-    return fetch(`${envoy.urls.get(domain)}${path}`, {
+  /** Unlike `fetch`, this can set the host. */
+  async function send(
+    { domain }: Setup,
+    { path = '/', headers, isHeld }: Step,
+  ): Promise<IncomingMessage> {
+    const isPrompt = path === GENERATION_PATH;
+    const sent = request(`${envoy.urls.get(domain)}${path}`, {
+      method: isPrompt ? 'POST' : 'GET',
       headers: { ...headers, ...(isHeld && { 'x-seconds': '600' }) },
-      ...(path === GENERATION_PATH && { method: 'POST', body: '{}' }),
     });
+    return (await once(sent.end(isPrompt ? '{}' : undefined), 'response'))[0];
   }
 
-  async function release(held: readonly Response[]): Promise<void> {
+  async function release(held: readonly IncomingMessage[]): Promise<void> {
     const callsBefore = await envoy.stat(CALLS);
-    for (const { body } of held) await body?.cancel();
+    for (const response of held) response.destroy();
     await envoy.waitForStat(CALLS, (now) => now === callsBefore + held.length);
     await envoy.waitForStat('cluster.weir.upstream_rq_active', (now) => now === 0);
   }
@@ -131,16 +140,16 @@ describeWithEnvoy('adapted recipes', (envoyPath) => {
   async function runStep(setup: Setup, step: Step): Promise<void> {
     const { allowed, status = 200, isReported, isHeld, hasRoomLeft } = step;
     const name = JSON.stringify(step);
-    const held: Response[] = [];
+    const held: IncomingMessage[] = [];
     for (let sent = 0; sent < allowed; sent++) {
       const callsBefore = isReported ? await envoy.stat(CALLS) : 0;
       const response = await send(setup, step);
-      expect(response.status, `request ${sent + 1} of ${name}`).toBe(status);
+      expect(response.statusCode, `request ${sent + 1} of ${name}`).toBe(status);
       if (isHeld) held.push(response);
-      else await response.text();
+      else await text(response);
       if (isReported) await waitForReport(envoy, callsBefore);
     }
-    if (!hasRoomLeft) expect((await send(setup, step)).status, name).toBe(429);
+    if (!hasRoomLeft) expect((await send(setup, step)).resume().statusCode, name).toBe(429);
     if (isHeld) await release(held);
   }
 
@@ -153,16 +162,16 @@ describeWithEnvoy('adapted recipes', (envoyPath) => {
   test("a plan's per-minute limit says when to retry, and retries leave the month's last request", async () => {
     await runStep(ONE_LEFT, BURST);
     const retry = await send(ONE_LEFT, BURST);
-    expect(await retry.json()).toMatchObject({
+    expect(await json(retry)).toMatchObject({
       'violated-policies': ['burst'],
-      retry_after: Number(retry.headers.get('retry-after')),
+      retry_after: Number(retry.headers['retry-after']),
     });
   });
 
   test("a plan's monthly limit puts no client to sleep, even if the minute is used up too", async () => {
     await runStep(NONE_LEFT, BURST);
     const retry = await send(NONE_LEFT, BURST);
-    expect(retry.headers.get('retry-after')).toBeNull();
-    expect(await retry.text()).toContain('60/month is used up until');
+    expect(retry.headers['retry-after']).toBeUndefined();
+    expect(await text(retry)).toContain('60/month is used up until');
   });
 });

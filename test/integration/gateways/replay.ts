@@ -77,6 +77,21 @@ export function toBootstrap(
   });
 }
 
+/** Counts the calls that Weir's replicas have finished. */
+export async function countCalls({ admin }: Envoy): Promise<number> {
+  const { cluster_statuses: clusters } = (await (
+    await fetch(`${admin}/clusters?format=json`)
+  ).json()) as Resource;
+  const stats: Resource[] = clusters
+    .find(({ name }: Resource) => WEIR_CLUSTER.test(name))
+    .host_statuses.flatMap((host: Resource) => host.stats);
+  const read = (name: string): number =>
+    stats
+      .filter((stat) => stat.name === name)
+      .reduce((sum, { value = 0 }) => sum + Number(value), 0);
+  return read('rq_total') - read('rq_active');
+}
+
 export class ReplayedGateway {
   readonly #envoy: Envoy;
 
@@ -134,32 +149,19 @@ export class ReplayedGateway {
   async sendReported(count: number, url: string, headers: Record<string, string>) {
     const statuses: number[] = [];
     for (let sent = 0; sent < count; sent++) {
-      const before = await this.#countCalls();
+      const before = await countCalls(this.#envoy);
       const [status] = await this.send(1, url, headers);
       statuses.push(status as number);
-      if (status !== 429) await expect.poll(() => this.#countCalls()).toBe(before + 2);
+      if (status !== 429) await expect.poll(() => countCalls(this.#envoy)).toBe(before + 2);
     }
     return statuses;
   }
 
   /** Disconnects requests that hold concurrency slots, and waits until Weir has released every slot. */
   async disconnect(responses: readonly IncomingMessage[]): Promise<void> {
-    const before = await this.#countCalls();
+    const before = await countCalls(this.#envoy);
     for (const response of responses) response.destroy();
-    await expect.poll(() => this.#countCalls()).toBe(before + responses.length);
-  }
-
-  /** Counts the calls that Weir has finished. */
-  async #countCalls(): Promise<number> {
-    const { cluster_statuses: clusters } = (await (
-      await fetch(`${this.#envoy.admin}/clusters?format=json`)
-    ).json()) as Resource;
-    const [{ stats }] = clusters.find(({ name }: Resource) =>
-      WEIR_CLUSTER.test(name),
-    ).host_statuses;
-    const read = (name: string): number =>
-      Number(stats.find((stat: Resource) => stat.name === name).value ?? 0);
-    return read('rq_total') - read('rq_active');
+    await expect.poll(() => countCalls(this.#envoy)).toBe(before + responses.length);
   }
 
   /** Runs the check at the end of a guide with curl, and returns its output. */

@@ -23,7 +23,8 @@ export class SampleClient {
     this.#usesTokens = usesTokens;
   }
 
-  async isRejected(sample: string): Promise<boolean> {
+  /** Resolves with the response headers. The caller must consume or destroy the body. */
+  async open(sample: string): Promise<IncomingMessage> {
     const { method, path, address = '192.0.2.1', fields } = parseSampleRequest(sample);
     const user = fields['x-user-id'];
     if (this.#usesTokens) {
@@ -32,7 +33,11 @@ export class SampleClient {
     }
     const headers = { host: this.#host, 'x-forwarded-for': address, ...fields };
     const sent = request(this.#url, { agent: this.#agent, method, path, headers }).end();
-    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    return (await once(sent, 'response'))[0];
+  }
+
+  async isRejected(sample: string): Promise<boolean> {
+    const response = await this.open(sample);
     this.lastBody = await readText(response);
     expect([200, 429], sample).toContain(response.statusCode);
     return response.statusCode === 429;

@@ -100,10 +100,7 @@ function exemptFromAddressFilter(): Configuration {
   );
   const config = parse(envoy);
   config[ADDRESS_FILTER].push(...getItems(config.virtual_hosts[0]).slice(-2));
-  const file = parse(limits);
-  file.descriptors.at(-1).rate_limit.name = 'per-address';
-  file.descriptors.at(-2).rate_limit.replaces.push({ name: 'per-address' });
-  return { envoy: stringify(config), limits: stringify(file) };
+  return { envoy: stringify(config), limits };
 }
 
 function exemptNetworkFromLogins(): Configuration {
@@ -116,10 +113,8 @@ function exemptNetworkFromLogins(): Configuration {
 }
 
 /** Gives a recipe descriptors of its own, which start with `meter`. */
-function separateDescriptors(
-  title: string,
-  meter: object = { generic_key: { descriptor_key: 'meter', descriptor_value: 'outside' } },
-): Configuration {
+function separateDescriptors(title: string): Configuration {
+  const meter = { generic_key: { descriptor_key: 'meter', descriptor_value: 'outside' } };
   const { envoy, limits } = findRecipe(title);
   const config = stringify(parseRecipeConfig(envoy), (key, value) =>
     key === 'actions' ? [meter, ...value] : value,
@@ -131,14 +126,17 @@ function separateDescriptors(
   };
 }
 
-function exemptFromRefunds(): Configuration {
-  const { envoy, limits } = findRecipe('Refund server errors');
-  const config = parse(envoy);
+/** Exempts a network from both calls of a recipe. */
+function exemptFromBothCalls(title: string): Configuration {
+  const { envoy, limits } = findRecipe(title);
   const item = { actions: [{ remote_address: {} }] };
-  config.rate_limits.push(item, { ...item, apply_on_stream_done: true });
+  const config = editLists(parse(envoy), (own) => [
+    ...own,
+    item,
+    { ...item, apply_on_stream_done: true },
+  ]);
   const file = parse(limits);
-  const rate_limit = { unlimited: true, replaces: [{ name: 'monthly' }] };
-  file.descriptors.push({ key: 'remote_address', cidr: ['10.0.0.0/8'], rate_limit });
+  file.descriptors.push({ key: 'remote_address', cidr: ['10.0.0.0/8'], exempt: true });
   return { envoy: stringify(config), limits: stringify(file) };
 }
 
@@ -200,6 +198,9 @@ function buildStarterLimits(): string {
 const PER_KEY = findRecipe('Limit per API key, and more strictly on one path');
 const ANONYMOUS = 'Limit anonymous clients by address and signed-in ones by user';
 const COSTS = findRecipe('Make some requests cost more');
+const EXEMPTION = findRecipe('Exempt internal traffic');
+const EXEMPT_HOST = '{ key: host, value: status, exempt: true }';
+const INTERNAL_ANN = { ...ANN, ...fromAddress('10.0.0.1') };
 const PATTERN = findRecipe('Limit paths that match a pattern');
 const GRPC_METHOD = String.raw`/shop\.Orders/Get(\?\C*)?`;
 const PROMPT = { path: GENERATION_PATH, headers: ANN, isReported: true } as const;
@@ -414,12 +415,41 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     ],
   },
   {
-    follows: ['start both of its items with this action'],
-    ...separateDescriptors(
-      'Concurrency limit',
-      parse(readCodeBlock(NOTES, 'remote_address_match')),
+    follows: ['To lift only some limits'],
+    ...lowerLimits({
+      ...EXEMPTION,
+      limits: EXEMPTION.limits.replace('exempt: true', readCodeBlock(EVERYDAY, 'unlimited: true')),
+    }),
+    steps: [{ headers: INTERNAL_ANN, allowed: 8 }],
+  },
+  {
+    follows: [`add the rule ${EXEMPT_HOST}`],
+    ...lowerLimits(
+      combineRecipes('Limit per user', {
+        envoy: readCodeBlock(EVERYDAY, 'status.shop.example'),
+        limits: `descriptors: [${EXEMPT_HOST}]`,
+      }),
     ),
-    steps: [SLOTS, SLOTS],
+    steps: [
+      { headers: { ...ANN, host: 'Status.shop.example' }, allowed: 4, hasRoomLeft: true },
+      { headers: { ...ANN, host: 'status.shop.example.org' }, allowed: 3 },
+    ],
+  },
+  {
+    follows: ['an exempt request is still refunded or charged'],
+    ...exemptFromBothCalls('Charge after the response'),
+    steps: [
+      { ...PROMPT, headers: INTERNAL_ANN, allowed: 7, hasRoomLeft: true },
+      { ...PROMPT, allowed: 6 },
+    ],
+  },
+  {
+    follows: ['With refunds, failed logins or token budgets'],
+    ...exemptFromBothCalls('Limit failed logins'),
+    steps: [
+      { ...guessPasswords('/login', '10.0.0.1'), allowed: 7, hasRoomLeft: true },
+      guessPasswords('/login', '192.0.2.1'),
+    ],
   },
   {
     follows: ['order all routes longest path first'],
@@ -428,7 +458,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
   },
   {
     follows: ["list each exemption's item a second time"],
-    ...lowerLimits(exemptFromRefunds()),
+    ...lowerLimits(exemptFromBothCalls('Refund server errors')),
     steps: [
       { headers: ANN, allowed: 2, isReported: true, hasRoomLeft: true },
       {
