@@ -37,6 +37,8 @@ export const AREAS: readonly Area[] = [
       'config/xds/*',
     ],
   },
+  { folder: 'counters/guarded', tests: ['counters/guarded/*'] },
+  { folder: 'quota/raft', tests: ['quota/raft/*'] },
   { folder: 'quota/ledger', tests: ['quota/ledger/*', 'quota/store/*'] },
   { folder: 'quota/store', tests: ['quota/store/*'] },
 ];

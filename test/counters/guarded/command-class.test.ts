@@ -1,6 +1,14 @@
 import { expect, test } from 'vitest';
-import { classifyMultiServerOutcome } from '../../../src/counters/guarded/command-class.ts';
-import type { ChargeGroup, StoreFailureCode } from '../../../src/limiter/counter-store.ts';
+import {
+  classifyCommand,
+  classifyMultiServerOutcome,
+  classifyOutcome,
+} from '../../../src/counters/guarded/command-class.ts';
+import type {
+  ChargeGroup,
+  StoreFailure,
+  StoreFailureCode,
+} from '../../../src/limiter/counter-store.ts';
 import { group } from '../../contract/charges.ts';
 
 /** Creates one group per failure code. Null means success. */
@@ -39,4 +47,31 @@ const cases: [string, ChargeGroup[], string][] = [
 ];
 test.each(cases)('classifies a multi-server call: %s', (_, groups, outcome) => {
   expect(classifyMultiServerOutcome(groups)).toBe(outcome);
+});
+
+test.each<[Omit<StoreFailure, 'text'>, string]>([
+  [{ code: 'refused' }, 'success'],
+  [{ code: 'timeout', isSingleServer: true }, 'success'],
+  [{ code: 'timeout' }, 'failure'],
+  [{ code: 'unavailable' }, 'failure'],
+  [{ code: 'timeout', isCallerDeadline: true }, 'ignored'],
+  [{ code: 'unavailable', isTransient: true }, 'ignored'],
+  [{ code: 'overloaded' }, 'ignored'],
+  [{ code: 'breaker' }, 'ignored'],
+])('a call to one address with %j among served groups counts as %s', (fields, outcome) => {
+  const served = group({ key: 'a' });
+  expect(classifyOutcome([served, { ...served, failure: { ...fields, text: '' } }, served])).toBe(
+    outcome,
+  );
+});
+
+test.each([
+  [[0, 0], 'peek'],
+  [[0, 1, 0], 'check'],
+  [[1, -1, 1], 'refund'],
+])('a call with the hits %j is a %s', (amounts, name) => {
+  const groups = amounts.map((hits) =>
+    group({ key: 'a', hits: Math.abs(hits), isRefund: hits < 0 }),
+  );
+  expect(classifyCommand(groups)).toBe(name);
 });

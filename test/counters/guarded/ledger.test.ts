@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
 import { HOURLY_LIMIT } from '../../../src/counters/groups.ts';
+import { packBatches } from '../../../src/counters/guarded/draining-hits.ts';
 import { ReplayLedger } from '../../../src/counters/guarded/ledger.ts';
 import { COUNT_MAX } from '../../../src/limiter/counter-store.ts';
 import { UsagePeriod } from '../../../src/limiter/usage/usage-counters.ts';
+import { fc } from '../../support/seeded.ts';
 
 function createEntry(key: string, hits = 1, windowEnd = 100) {
   return { key, limit: HOURLY_LIMIT, hits, windowEnd };
@@ -78,4 +80,56 @@ test('adds up the hits of one window, and expires those of an older one', () => 
   for (const entry of [...entries, createEntry('a', 8)]) ledger.record(entry, 0);
   expect(ledger.expiredHits).toBe(11);
   expect(ledger.take(9, 0)).toEqual([createEntry('a', 4, 200)]);
+});
+
+const anyEntry = fc.record({
+  key: fc.constantFrom('a', 'bcd'),
+  hits: fc.nat(3),
+  windowEnd: fc.constantFrom(100, 200),
+  isRefund: fc.boolean(),
+});
+
+test('replays, expires or cancels every hit, and frees the bytes of every key', () => {
+  const entries = fc.array(anyEntry, { minLength: 4 });
+  const property = fc.property(
+    entries,
+    anyEntry,
+    fc.constantFrom(99, 100),
+    (recorded, last, now) => {
+      const ledger = new ReplayLedger(9);
+      for (const entry of recorded) ledger.record({ ...entry, limit: HOURLY_LIMIT }, 0);
+      const pending = ledger.countPendingHits(last.key, HOURLY_LIMIT.window, now);
+      const canceled = ledger.cancelOpposite({ ...last, limit: HOURLY_LIMIT, isRefund: true }, now);
+      expect(canceled).toBe(now < last.windowEnd ? Math.min(last.hits, pending) : 0);
+      const taken = ledger.take(9, now);
+      expect(ledger.countPendingHits(last.key, HOURLY_LIMIT.window, now)).toBe(pending - canceled);
+      expect(sumHits(taken) + ledger.expiredHits + canceled).toBe(sumHits(recorded));
+      expect(taken.filter(({ hits }) => hits === 0)).toEqual([]);
+      expect([ledger.entries, ledger.keyBytes]).toEqual([taken.length, 0]);
+    },
+  );
+  fc.assert(property, { numRuns: 200 });
+});
+
+function sumHits(entries: readonly { hits: number; isRefund?: boolean }[]): number {
+  return entries.reduce((sum, { hits, isRefund }) => sum + (isRefund ? 0 : hits), 0);
+}
+
+test('does not count hits that have drained as lost', () => {
+  const ledger = new ReplayLedger(2);
+  ledger.record(
+    { ...createEntry('a'), batches: packBatches([{ hits: 1, from: 0, until: 100 }]) },
+    0,
+  );
+  expect([ledger.take(9, 100), ledger.expiredHits]).toEqual([[], 0]);
+});
+
+test('sweeps four entries at a time, in turn, and removes only those that have ended', () => {
+  const ledger = new ReplayLedger(9);
+  for (const key of 'abcdef') ledger.record(createEntry(key, 1, key < 'e' ? 200 : 100), 0);
+  const sweep = (now: number): string => {
+    ledger.sweep(now);
+    return `${ledger.size} entries, ${ledger.keyBytes} bytes`;
+  };
+  expect([100, 100, 200].map(sweep)).toEqual([6, 4, 0].map((n) => `${n} entries, ${n} bytes`));
 });
