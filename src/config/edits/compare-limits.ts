@@ -144,8 +144,14 @@ export class DomainComparison {
   }
 
   *#compareAll(): Generator<SampleComparison | null> {
-    for (const { rule, entries, isNew } of listSamples(this.#old, this.#next))
-      yield this.#compare(rule, this.#match(entries), isNew);
+    for (const { rule, entries, isNew, isKept } of listSamples(this.#old, this.#next)) {
+      const versions = this.#match(entries);
+      const isRepeat = isKept && this.#isRepeat(versions);
+      const sample = this.#compare(rule, versions, isNew);
+      // All values of a list share its labels, so the first value's line stands for the others.
+      const isCovered = isRepeat && sample.affects === 'labels' && sample.changes.length === 1;
+      yield isCovered ? { ...sample, changes: [], isUnchanged: true } : sample;
+    }
     const search = new PairSearch(this.#matchers);
     const literalStars: Versions[] = [];
     for (const pair of search.run()) {
@@ -174,6 +180,11 @@ export class DomainComparison {
   #match(entries: Entries): Versions {
     const [old, next] = this.#matchers;
     return { old: old.match(entries), next: next.match(entries), replaced: this.#replaced };
+  }
+
+  /** Whether an earlier request has matched the same two rules. */
+  #isRepeat({ old, next }: Versions): boolean {
+    return old.path !== '' && next.path !== '' && this.#compared.has(old.identity, next.identity);
   }
 
   #compareOverlap(versions: Versions): SampleComparison | null {

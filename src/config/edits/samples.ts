@@ -27,10 +27,19 @@ type Samples = ReadonlyMap<string, Entries>;
 /** The sample value for a descriptor that matches any value. No descriptor with a `value` should match it. */
 export const ANY_VALUE = '…';
 
+export interface RuleSample {
+  readonly rule: string;
+  readonly entries: Entries;
+  /** Only the new version has the descriptor or list item that the sample stands for. */
+  readonly isNew: boolean;
+  /** Both versions have it. */
+  readonly isKept: boolean;
+}
+
 export function listSamples(
   old: CompiledDomain | undefined,
   next: CompiledDomain | undefined,
-): { rule: string; entries: Entries; isNew: boolean }[] {
+): RuleSample[] {
   const [oldSamples, newSamples] = [new Map(generateSamples(old)), new Map(generateSamples(next))];
   const samples = new Map([...oldSamples, ...newSamples]);
   const sampled = new Set([...samples.values()].map(formatDescriptor));
@@ -45,6 +54,7 @@ export function listSamples(
     rule,
     entries,
     isNew: newSamples.has(rule) && !oldSamples.has(rule),
+    isKept: newSamples.has(rule) && oldSamples.has(rule),
   }));
 }
 

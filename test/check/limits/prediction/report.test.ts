@@ -324,3 +324,11 @@ test('long lists are cut short', () => {
   expect(lines.filter((line) => line.startsWith('shop'))).toHaveLength(50);
   expect(prediction.clients.wouldBeRefused).toHaveLength(100);
 });
+
+const CRAWLERS = 'agent=*Google* 100/m; agent=*GPT* 30/m -> agent=*GPT* 30/m';
+
+test.each<Row>([
+  ['that no client sends', CRAWLERS, [send('agent=Google')], 0, 'agent=*Google* 1 0% no limit|'],
+  ['that has traffic', CRAWLERS, [send('agent=Google-GPT')], 1, 'newly reject 50%'],
+  ['in a domain without requests', CRAWLERS, [], 2, 'no prediction for shop agent=*Google*GPT*'],
+])('an overlap %s', check);
