@@ -13,6 +13,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { CLEAN, check } from '../../check/envoy/support.ts';
+import { buildBearer } from '../../support/clients/jwt.ts';
 import {
   appendItems,
   appendLimits,
@@ -21,7 +22,7 @@ import {
   readListBlock,
 } from '../../support/docs/combine-recipes.ts';
 import { type Example, findRecipe, listEverydayLimits } from '../../support/docs/limits-page.ts';
-import { runShell } from '../../support/docs/page-shell.ts';
+import { collapseSpaces, runShell } from '../../support/docs/page-shell.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
@@ -50,9 +51,18 @@ interface Sum extends Pick<Example, 'title' | 'outcomes'> {
 
 const toSum = (recipe: Example): Sum => ({ ...recipe, recipes: [recipe] });
 const COMBINED = toSum(findRecipe('Combine recipes'));
+const [RELEASED_ITEMS = '', RELEASED_LIMITS = ''] = readProjectFile(
+  'test/integration/envoy/adapted-recipes/combined-0.14.0.yaml',
+).split('---\n');
 const SUMS: readonly Sum[] = [
   ...listEverydayLimits().map(toSum),
   COMBINED,
+  toSum({
+    title: 'The combined API of 0.14.0',
+    envoy: RELEASED_ITEMS,
+    limits: RELEASED_LIMITS,
+    outcomes: COMBINED.outcomes,
+  }),
   {
     title: 'A route, and then a crawler',
     recipes: ['Limit per route', 'Throttle a crawler by its User-Agent'].map(findRecipe),
@@ -74,6 +84,19 @@ const WITH_USER_LIMIT: Readonly<Record<string, string>> = {
 const USUAL = { user: 100, route: 5000, tenant: 5000 };
 /** These are below every recipe's limits, so that a few requests show whether the shipped limits apply. */
 const SMALL = { ...USUAL, user: 3, route: 9 };
+
+/** What the access log says about a rejected request of the guide's command. */
+const LOGGED = {
+  istio: [/^429 RL user=cy limit=-$/],
+  'envoy-gateway': [
+    '"response_code":429',
+    '"response_flags":"RL"',
+    '"user":"cy"',
+    '"limit":',
+    '"start_time":"2',
+    '"downstream_remote_address":"127.0.0.1',
+  ],
+};
 
 function findLists(config: Resource): Resource[][] {
   const lists: Resource[][] = [];
@@ -236,17 +259,28 @@ for (const platform of PLATFORMS) {
     });
 
     if (platform === 'envoy') return;
+    const verifyWithToken = (bearer: string): Promise<string> =>
+      runShell(
+        [
+          `TOKEN=${bearer.split(' ')[1]}`,
+          `curl() { command curl --connect-to ::${new URL(findUrl(COMBINED)).host} "$@"; }`,
+          findGuideBlock(platform, '$TOKEN'),
+        ].join('\n'),
+      );
+
     test("the guide's command verifies a limit with a token, and the access log shows it", async () => {
-      const { host } = new URL(findUrl(COMBINED));
-      const script = [
-        `TOKEN=${buildUserBearer('cy').split(' ')[1]}`,
-        `curl() { command curl --connect-to ::${host} "$@"; }`,
-        findGuideBlock(platform, '$TOKEN'),
-      ];
-      expect((await runShell(script.join('\n'))).trim()).toBe('200\n429');
-      await expect
-        .poll(() => readFileSync(logPath, 'utf8'))
-        .toContain('\n429 RL user=cy limit=-\n');
+      expect(collapseSpaces(await verifyWithToken(buildUserBearer('cy')))).toBe(
+        collapseSpaces(findGuideBlock(platform, '101 429')),
+      );
+      const readLines = () => readFileSync(logPath, 'utf8').split('\n');
+      const findRejection = () =>
+        readLines().find((line) => /\bRL\b/.test(line) && /[="]cy\b/.test(line));
+      for (const field of LOGGED[platform]) await expect.poll(findRejection).toMatch(field);
+    });
+
+    test("the guide's command shows the anonymous limit if the claim sets no header", async () => {
+      const output = await verifyWithToken(buildBearer({ iss: 'https://login.shop.example' }));
+      expect(collapseSpaces(output)).toBe('20 200 181 429');
     });
   });
 }

@@ -75,6 +75,12 @@ const EVERYDAY_RULES = {
   '/checkout': '20 allowed, then rejected',
   '/x/../CHECKOUT.json?x=1': 'rejected',
   '/cart?next=/checkout': 'all allowed',
+  '/signup from 192.0.2.7': '3 allowed, then rejected',
+  '//SignUp?x=1 from 192.0.2.7': 'rejected',
+  '/signup from 192.0.2.8': '3 allowed, then rejected',
+  '/signup from 2001:db8::1': '3 allowed, then rejected',
+  '/signup from 2001:db8::2': '3 allowed, then rejected',
+  '/cart from 192.0.2.7': 'all allowed',
 };
 
 async function startWeir(ADMIN_PORT: string): Promise<Pod> {
