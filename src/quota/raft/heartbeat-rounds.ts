@@ -8,7 +8,7 @@ import type { MonotonicMs } from '../../core/time.ts';
 import type { NodeId } from './log-entry.ts';
 
 /**
- * The number of unconfirmed rounds that are remembered. A leader without a quorum steps down after 10 rounds, so this
+ * The number of rounds that are remembered. A leader without a quorum steps down after 10 rounds, so this
  * is ample. Forgetting a round is safe: its replies just confirm nothing.
  */
 const ROUNDS_MAX = 256;
@@ -20,10 +20,8 @@ export class HeartbeatRounds {
   /** The latest round that each peer acknowledged. */
   readonly #acked = new Map<NodeId, number>();
   /** Oldest first. */
-  #unconfirmed: { readonly round: number; readonly startedAt: MonotonicMs }[] = [];
+  readonly #started: { readonly round: number; readonly startedAt: MonotonicMs }[] = [];
   #latest = 0;
-  /** The latest round acknowledged by a quorum, or 0. */
-  #confirmed = 0;
   #confirmedAt: MonotonicMs | null = null;
 
   /** `quorum` includes the leader. */
@@ -41,8 +39,8 @@ export class HeartbeatRounds {
   }
 
   start(now: MonotonicMs): number {
-    this.#unconfirmed.push({ round: ++this.#latest, startedAt: now });
-    if (this.#unconfirmed.length > ROUNDS_MAX) this.#unconfirmed.shift();
+    this.#started.push({ round: ++this.#latest, startedAt: now });
+    if (this.#started.length > ROUNDS_MAX) this.#started.shift();
     this.#confirm();
     return this.#latest;
   }
@@ -65,10 +63,7 @@ export class HeartbeatRounds {
   #confirm(): void {
     const rounds = [this.#latest, ...this.#acked.values()].sort((a, b) => b - a);
     const confirmed = rounds[this.#quorum - 1] ?? 0;
-    if (confirmed <= this.#confirmed) return;
-    this.#confirmed = confirmed;
-    const confirmedRound = this.#unconfirmed.findLast(({ round }) => round <= confirmed);
+    const confirmedRound = this.#started.findLast(({ round }) => round <= confirmed);
     if (confirmedRound) this.#confirmedAt = confirmedRound.startedAt;
-    this.#unconfirmed = this.#unconfirmed.filter(({ round }) => round > confirmed);
   }
 }

@@ -7,6 +7,7 @@ import {
 } from '../../../src/quota/raft/cluster-bootstrap.ts';
 import { type GroupRecord, NO_GROUP } from '../../../src/quota/raft/group-identity.ts';
 import { EMPTY_DISK, type RestoredState } from '../../../src/quota/raft/restored-state.ts';
+import { createSnapshot } from '../../../src/quota/raft/snapshot.ts';
 
 const GROUP: GroupRecord = { id: 'g', rejoinTerms: {} };
 const OTHER_GROUP: GroupRecord = { id: 'other', rejoinTerms: {} };
@@ -131,6 +132,22 @@ describe('a voter that lost its disk', () => {
     expect(voter.hear(null, rejoined({ a: 9 })).rejoinTerm).toBe(9);
   });
 
+  test('chooses its term once for each group that all its peers agree on', () => {
+    const voter = new Prober().hear(member(7, GROUP), member(7, GROUP));
+    const chosen = { id: 'g', rejoinTerms: { a: 9 } };
+    expect(voter.hear(member(9, GROUP), member(9, GROUP)).identity.published).toEqual(chosen);
+    expect(voter.hear(member(3, OTHER_GROUP)).identity.published).toEqual(chosen);
+    expect(voter.refusal).toBeNull();
+    voter.hear(null, member(3, OTHER_GROUP));
+    expect(voter.identity.published).toEqual({ id: 'other', rejoinTerms: { a: 5 } });
+  });
+
+  test("takes no rejoin term from another group's record", () => {
+    const foreign = member(7, { id: 'other', rejoinTerms: { a: 20 } });
+    const voter = new Prober().hear(rejoined({}), rejoined({})).hear(rejoined({ a: 9 }), foreign);
+    expect([voter.rejoinTerm, voter.identity.published.rejoinTerms]).toEqual([null, { a: 9 }]);
+  });
+
   test('does not wait for a peer of 0.6.0, which cannot store the term', () => {
     expect(new Prober().hear(rejoined({ a: 9 }), member(7)).rejoinTerm).toBe(9);
   });
@@ -204,6 +221,16 @@ describe('a member', () => {
     expect(voter.identity.published).toEqual(isSuperseded ? GROUP : group);
   });
 
+  test.each([
+    [member(5, GROUP), true],
+    [member(6, GROUP), false],
+    [member(6, OTHER_GROUP), true],
+    [{ ...NEW, group: OTHER_GROUP }, false],
+  ])('judges the directory of a peer that rejoined in term 6: %j', (report, isWrong) => {
+    const voter = createMember().hear(report, member(9, { id: 'g', rejoinTerms: { b: 6 } }));
+    expect(voter.hasWrongDirectory('b')).toBe(isWrong);
+  });
+
   test("publishes a peer's rejoin term only once it is on disk, and ignores unknown voters", () => {
     const voter = createMember();
     const group = { id: 'g', rejoinTerms: { b: 7, stranger: 9 } };
@@ -225,7 +252,33 @@ describe('a member', () => {
 test.each([
   ['a vote', { ...BOOTSTRAPPED_STATE, vote: 'a' }],
   ['an entry', { ...BOOTSTRAPPED_STATE, entries: [{ index: 1, term: 1, payload: null }] }],
+  [
+    'a snapshot',
+    { ...BOOTSTRAPPED_STATE, snapshot: createSnapshot({ index: 1, term: 1 }, new Uint8Array()) },
+  ],
   ['a later term', { ...EMPTY_DISK, term: 2 }],
 ])('a voter whose disk has %s starts as a member', (_name, restored) => {
   expect(new Prober({ restored }).membership).toBe('member');
 });
+
+test.each([
+  ['an empty disk', EMPTY_DISK, 1, 'created'],
+  ["a founder's disk", BOOTSTRAPPED_STATE, 0, 'g'],
+  ["a member's disk", USED_DISK, 0, 'g'],
+])(
+  'among new peers, a voter with %s founds and saves only what is missing',
+  (_, restored, count, id) => {
+    const voter = new Prober({ restored, group: GROUP });
+    let [foundings, saves] = [0, 0];
+    for (let now = 0; now < 10; now += 1) {
+      if (voter.recordPeer(now % 2 === 0 ? 'b' : 'c', NEW, { sentAt: now, receivedAt: now }))
+        foundings += 1;
+      if (voter.identity.takeUnsaved() !== null) saves += 1;
+    }
+    expect([foundings, saves, voter.identity.published]).toEqual([
+      count,
+      count,
+      { id, rejoinTerms: {} },
+    ]);
+  },
+);

@@ -131,3 +131,24 @@ describe('held messages', () => {
     expect(fixture.persist()).toHaveLength(2);
   });
 });
+
+test.each([
+  [
+    [1, 1, 2],
+    [1, 3],
+  ],
+  [
+    [1, 2, 2],
+    [1, 2, 3],
+  ],
+])('one persist covers the truncations for the logs %j and %j', (first, second) => {
+  const fixture = new Fixture({ disk: { term: 1, entries: entries(1, 1, 1) } });
+  fixture.cluster.host('1').isDiskFast = false;
+  fixture.append('2', 2);
+  fixture.append('2', 2, { entries: entries(...first) });
+  fixture.append('3', 3, { entries: entries(...second) });
+  fixture.persist();
+  expect(fixture.effects('persist')).toMatchObject([
+    { truncateFrom: 2, entries: entries(...second).slice(1) },
+  ]);
+});

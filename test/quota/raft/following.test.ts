@@ -144,6 +144,14 @@ describe('a full log', () => {
     expect(finalReply?.body).toMatchObject({ isMatch: true, match: 3, isFull: false });
   });
 
+  test.each([1, 2, 3])('does not count %i resent entries twice', (count) => {
+    const fixture = new Fixture({ limits: { logBytesMax: 3 * size } });
+    const sent = entries(1, 1, 1, 1);
+    fixture.append('2', 1, { entries: sent.slice(0, count), commit: 1 });
+    const [reply] = fixture.append('2', 1, { entries: sent });
+    expect(reply?.body).toMatchObject({ match: 3, isFull: true });
+  });
+
   test('accepts entries beyond the limit if a snapshot could not free space', () => {
     const fixture = new Fixture({ limits: { logBytesMax: 2 * size } });
     const [reply] = fixture.append('2', 1, { entries: entries(1, 1, 1) });

@@ -50,6 +50,12 @@ describe('envelope validation', () => {
       { kind: 'dropped', from: '2', reason: 'old-incarnation' },
     ]);
   });
+
+  test.each(['2', '3'])("accepts a new disk's incarnation in a term that %s announces", (from) => {
+    const fixture = receive({ incarnation: 7 });
+    fixture.receive(from, 2, { kind: 'vote-reply', isGranted: false });
+    expect(fixture.append('2', 2)).toMatchObject([{ term: 2, body: { isMatch: true } }]);
+  });
 });
 
 describe('body validation', () => {

@@ -3,6 +3,7 @@ import type { Message } from '../../../src/quota/raft/message.ts';
 import { EMPTY_DISK } from '../../../src/quota/raft/restored-state.ts';
 import { createSnapshot } from '../../../src/quota/raft/snapshot.ts';
 import { TestDisk } from './support/disk.ts';
+import { createLeader, Fixture, T } from './support/fixture.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 const REJOIN_TERM = 3;
@@ -119,4 +120,38 @@ test('a delayed message of the old process does not shut out the rejoined voter'
   cluster.propose('1', 'y');
   cluster.deliverAll(({ to }) => to !== '2');
   expect(cluster.host('1').stateMachine).toEqual(['x', 'y']);
+});
+
+test('however often the voter asks, the leader takes one snapshot and sends it once', () => {
+  const fixture = createLeader();
+  const ask = (): string[] => {
+    const sent = fixture.receive('3', 1, { kind: 'rejoin', rejoinTerm: 1 }).map(({ body }) => body);
+    return [...sent, ...fixture.effects('take-snapshot')].map(({ kind }) => kind);
+  };
+  expect(ask(), 'before an entry of its term is applied').toEqual([]);
+  fixture.match('2', 1);
+  expect(ask()).toEqual(['take-snapshot']);
+  fixture.cluster.host('1').isDiskFast = false;
+  fixture.cluster.snapshot('1');
+  expect(ask(), 'before the snapshot is durable').toEqual([]);
+  fixture.persist();
+  expect([ask(), ask()]).toEqual([['snapshot-chunk'], []]);
+});
+
+test('a follower and a leader in a transfer ignore a request to rejoin', () => {
+  const leader = createLeader();
+  leader.cluster.input('1', { kind: 'transfer', id: 1, to: '2' });
+  for (const fixture of [new Fixture(), leader])
+    expect(fixture.receive('3', 1, { kind: 'rejoin', rejoinTerm: REJOIN_TERM })).toEqual([]);
+});
+
+test('an entry stays committed if a follower that acknowledged it has lost it', () => {
+  const fixture = createLeader();
+  fixture.propose('x');
+  fixture.match('3', 2);
+  fixture.wait(T / 10);
+  fixture.reject('3', 2, { index: 2, term: null }, 2);
+  expect(fixture.effects('dropped')).toMatchObject([{ reason: 'outdated-disk' }]);
+  fixture.match('3', 1);
+  expect(fixture.node.commit).toBe(2);
 });

@@ -70,6 +70,12 @@ describe('RaftNode.restore', () => {
     expect(formatLog(restore({ term: 3, snapshot, entries: stored }))).toBe(log);
   });
 
+  test.each([0, 0.25, 0.75])('delays its first election by T and a random %d × T', (random) => {
+    expect(RaftNode.restore(options, EMPTY_DISK, 50, random).electionDeadline).toBe(
+      1050 + 1000 * random,
+    );
+  });
+
   test('persists the truncation of entries that conflict with the snapshot', () => {
     const node = restore({ term: 3, snapshot, entries: entries(2, 2, 2) });
     const effects = step(node, { kind: 'tick', random: 0 }, 0);

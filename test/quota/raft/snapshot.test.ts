@@ -30,7 +30,7 @@ test("uses zlib's CRC-32, for compatibility with directories from earlier releas
 
 describe('receiving a snapshot', () => {
   test('acknowledges each chunk with the number of bytes received', () => {
-    const fixture = new Fixture();
+    const fixture = new Fixture({ limits: { snapshotBytesMax: bytes.length } });
     const [first] = fixture.receive('2', 2, chunk(0, 8));
     expect(first?.body).toMatchObject({ kind: 'snapshot-reply', received: 8, round: 3 });
     const [last] = fixture.receive('2', 2, chunk(8, 13));
@@ -114,6 +114,23 @@ describe('receiving a snapshot', () => {
     const older = createSnapshot({ index: 2, term: 1 }, bytes);
     expect(fixture.receive('2', 2, chunk(0, 8, older))[0]?.body).toMatchObject({ match: 5 });
   });
+
+  test('drops an empty snapshot with a wrong checksum', () => {
+    const corrupt = { meta: { index: 5, term: 2, size: 0, checksum: 1 }, bytes: new Uint8Array() };
+    expect(new Fixture().receive('2', 2, chunk(0, 0, corrupt))).toEqual([]);
+  });
+
+  test.each(['index', 'term', 'size', 'checksum'] as const)(
+    'does not continue with a snapshot of another %s',
+    (field) => {
+      const fixture = new Fixture();
+      const meta = { ...snapshot.meta, [field]: snapshot.meta[field] - 1 };
+      fixture.receive('2', 2, chunk(0, 4));
+      expect(fixture.receive('2', 2, chunk(4, 8, { meta, bytes }))[0]?.body).toMatchObject({
+        received: 0,
+      });
+    },
+  );
 
   test('accepts an empty snapshot', () => {
     const fixture = new Fixture();
