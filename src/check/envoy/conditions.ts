@@ -4,11 +4,13 @@ import { parseNetwork } from '../../core/rules/networks.ts';
 import { NodeKind, type NodeSpec } from '../../core/rules/rule-node.ts';
 import { type Message, toSnakeCase } from './message.ts';
 
+type MatcherKind = (typeof TEXT_KINDS)[number] | 'present' | 'other';
+
 /** A test of one request header. */
 export interface Condition {
   readonly header: string;
   /** Only routes have the kinds `segments` (`path_separated_prefix`) and `regex`. */
-  readonly kind: (typeof TEXT_KINDS)[number] | 'segments' | 'regex' | 'present' | 'other';
+  readonly kind: MatcherKind | 'segments' | 'regex';
   /** For the kind `other`, the whole matcher as JSON. */
   readonly text: string;
   readonly ignoresCase: boolean;
@@ -35,7 +37,14 @@ const INTERPRETED_FIELD =
 /** The literal text at the start of a regular expression that has no alternatives. */
 const REGEX_START = /^(?!.*\|)\^?(\/[\w/-]*)(?![?*{])/;
 
-function readCondition(matcher: Message): Condition {
+/** Returns undefined unless the header matcher is a regular expression. */
+export function readRegex(matcher: Message): string | undefined {
+  const regex =
+    matcher.getChild('string_match', 'safe_regex') ?? matcher.getChild('safe_regex_match');
+  return regex?.getText('regex');
+}
+
+export function readCondition(matcher: Message): Condition & { readonly kind: MatcherKind } {
   const strings = matcher.getChild('string_match');
   const common = {
     header: matcher.getText('name').toLowerCase(),

@@ -1,11 +1,14 @@
 /** Names the ways in which a client can avoid a limit that is otherwise configured correctly. */
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { listLevels } from '../../core/rules/limit-name.ts';
+import type { Rule } from '../../core/rules/rule.ts';
 import type { PredictedEntry } from './actions.ts';
-import { toHeader } from './filter-effects.ts';
+import { readRegex } from './conditions.ts';
+import { select, toHeader } from './filter-effects.ts';
 import type { Findings } from './findings.ts';
 import type { Message } from './message.ts';
 import { listEarlierSteps, type Step } from './request-steps.ts';
-import { isAfterResponse, type SentDescriptor } from './sent-descriptors.ts';
+import { isAfterResponse, isExempting, type SentDescriptor } from './sent-descriptors.ts';
 
 /** The check cannot tell whether Envoy is at the edge, so the advice covers both cases. */
 const ADDRESS_ADVICE =
@@ -27,25 +30,43 @@ const QUERY_PATTERN = /\\\?|\[[^\]^]*\?|(?:\.|\\[CS]|\[\^[^\]?]*\])[*+][)?$]*$/;
 
 const BYTE_COST = /^%(?:REQ|RESP)\(content-length\)%$|^%\w*BYTES_(?:RECEIVED|SENT)%$/i;
 
+interface LimitedDescriptor {
+  readonly sent: SentDescriptor;
+  readonly domain: DomainRules;
+  readonly rules: readonly Rule[];
+}
+
 /** `limited` has the descriptors of one route that reach a limit, in the order of their filters. */
 export function reportEvasions(
-  limited: readonly { readonly sent: SentDescriptor; readonly domain: DomainRules }[],
+  limited: readonly LimitedDescriptor[],
   steps: readonly Step[],
   manager: Message | undefined,
   findings: Findings,
 ): void {
-  for (const { sent, domain } of limited) {
+  for (const { sent, domain, rules } of limited) {
     const { item, entries } = sent;
     const earlier = isAfterResponse(sent) ? steps : listEarlierSteps(steps, sent);
-    const evasions = entries.map((entry) => findEvasion(entry, manager, domain, earlier));
-    if (BYTE_COST.test(item.getChild('hits_addend')?.getText('format') ?? ''))
-      evasions.push(
-        'Envoy drops a descriptor whose cost exceeds 1,000,000,000, so a larger body is free. Count KiB instead of bytes',
-      );
-    for (const evasion of [...evasions, findMatcherEvasion(item)])
+    const exemptions = rules.filter(isExempting);
+    // A client gains nothing by missing an exemption, and the advice for a limit would widen the exemption.
+    const hasLimit = exemptions.length < rules.length;
+    const evasions = entries.flatMap((entry) => {
+      const selected = exemptions.filter((rule) => isSelectedBy(rule, entry, entries));
+      const forgery =
+        selected.length > 0 ? findForgery(entry, selected, manager, earlier) : undefined;
+      // Both notes would have the same cause and fix.
+      if (forgery !== undefined && findUntrustedSource(entry, manager)) return forgery;
+      return [forgery, hasLimit ? findEvasion(entry, manager, domain, earlier) : undefined];
+    });
+    if (hasLimit) evasions.push(findCostEvasion(item), findMatcherEvasion(item));
+    else
+      for (const name of select(item, 'actions', 'header_value_match', 'headers', 'name'))
+        evasions.push(findHeaderForgery(name.toLowerCase(), exemptions, earlier));
+    for (const evasion of evasions)
       if (evasion !== undefined) findings.add('evasion', item, evasion);
   }
-  const first = limited.find(({ sent }) => isAddressLimit(sent))?.sent;
+  const first = limited.find(
+    ({ sent, rules }) => isAddressLimit(sent) && !rules.every(isExempting),
+  )?.sent;
   const authentication = first && listEarlierSteps(steps, first).find(({ verified }) => verified);
   if (authentication)
     findings.add(
@@ -60,6 +81,12 @@ function isAddressLimit({ entries }: SentDescriptor): boolean {
   return variable.length > 0 && variable.every(({ action }) => action.includes('remote_address'));
 }
 
+function findCostEvasion(item: Message): string | undefined {
+  return BYTE_COST.test(item.getChild('hits_addend')?.getText('format') ?? '')
+    ? 'Envoy drops a descriptor whose cost exceeds 1,000,000,000, so a larger body is free. Count KiB instead of bytes'
+    : undefined;
+}
+
 /** Finds a matcher for `:path` that a query string defeats. */
 function findMatcherEvasion(item: Message): string | undefined {
   const isDefeated = item
@@ -70,8 +97,8 @@ function findMatcherEvasion(item: Message): string | undefined {
     .filter((matcher) => matcher.getText('name') === ':path' && !matcher.isTrue('invert_match'))
     .some((matcher) => {
       const strings = matcher.getChild('string_match');
-      const regex = strings?.getChild('safe_regex') ?? matcher.getChild('safe_regex_match');
-      if (regex !== undefined) return !QUERY_PATTERN.test(regex.getText('regex'));
+      const regex = readRegex(matcher);
+      if (regex !== undefined) return !QUERY_PATTERN.test(regex);
       return ['exact', 'suffix'].some((kind) => strings?.has(kind) || matcher.has(`${kind}_match`));
     });
   return isDefeated
@@ -79,23 +106,42 @@ function findMatcherEvasion(item: Message): string | undefined {
     : undefined;
 }
 
+/** Explains why a client can choose the claim or address that an entry holds. */
+function findUntrustedSource(
+  { action, header }: PredictedEntry,
+  manager: Message | undefined,
+): { readonly cause: string; readonly fix: string } | undefined {
+  if (action === 'jwt_claim')
+    return {
+      cause: 'the jwt_claim action does not verify the token, so a client can choose its claims',
+      fix: 'Put jwt_authn first, with forward: true',
+    };
+  // Envoy refuses use_remote_address beside these extensions, which find the address themselves.
+  const detectsAddress = manager?.has('original_ip_detection_extensions') === true;
+  if (header === 'x-forwarded-for')
+    return {
+      cause: 'clients can add to x-forwarded-for',
+      fix: `Use remote_address as the action and as the rule's key${detectsAddress ? '' : `. ${ADDRESS_ADVICE}`}`,
+    };
+  if (!action.includes('remote_address') || manager === undefined) return undefined;
+  if (manager.isTrue('use_remote_address') || detectsAddress) return undefined;
+  return {
+    cause:
+      'the address comes from x-forwarded-for, so a client that reaches Envoy directly can choose it',
+    fix: ADDRESS_ADVICE,
+  };
+}
+
 function findEvasion(
-  { key, action, header }: PredictedEntry,
+  entry: PredictedEntry,
   manager: Message | undefined,
   { requiredKeys }: DomainRules,
   earlier: readonly Step[],
 ): string | undefined {
-  if (action === 'jwt_claim')
-    return 'the jwt_claim action does not verify the token, so a client can choose its claims. Put jwt_authn first, with forward: true';
-  // Envoy refuses use_remote_address beside these extensions, which find the address themselves.
-  const detectsAddress = manager?.has('original_ip_detection_extensions') === true;
-  if (header === 'x-forwarded-for')
-    return `clients can add to x-forwarded-for, and each value gets a new counter. Use remote_address as the action and as the rule's key${detectsAddress ? '' : `. ${ADDRESS_ADVICE}`}`;
-  if (action.includes('remote_address')) {
-    if (manager === undefined || manager.isTrue('use_remote_address') || detectsAddress)
-      return undefined;
-    return `the address comes from x-forwarded-for, so a client that reaches Envoy directly can choose it. ${ADDRESS_ADVICE}`;
-  }
+  const { key, header } = entry;
+  const source = findUntrustedSource(entry, manager);
+  if (source !== undefined)
+    return `${source.cause}${header === 'x-forwarded-for' ? ', and each value gets a new counter' : ''}. ${source.fix}`;
   if (header === '' || header.startsWith(':') || HEADER_EVASIONS.has(header))
     return HEADER_EVASIONS.get(header);
   if (requiredKeys?.some((required) => required.key === key && !required.isOpen)) return undefined;
@@ -104,4 +150,49 @@ function findEvasion(
     return 'clients choose their user-agent, so the limit holds only for those that identify themselves. To slow the others, also limit addresses: docs/guides/ip-addresses.md#limit-each-address-on-every-path';
   const hidden = earlier.findLast(({ verified, isOpaque }) => verified && isOpaque);
   return `a client that can omit or change ${header} evades the limit. ${hidden ? `Check that '${hidden.name}' always sets the header` : 'Set the header during authentication'}`;
+}
+
+/** For the rule `tenant=internal,user`, only the tenant decides. If a rule lists no value, sending the entry is enough. */
+function isSelectedBy(
+  { position }: Rule,
+  entry: PredictedEntry,
+  entries: readonly PredictedEntry[],
+): boolean {
+  const levels = position === undefined ? [] : listLevels(position);
+  const deciding = entries.filter(
+    ({ key, value }) =>
+      value === null && levels.some(({ spec }) => spec.key === key && spec.value !== ''),
+  );
+  return deciding.length === 0 || deciding.includes(entry);
+}
+
+const formatGain = (exemptions: readonly Rule[]): string =>
+  `can claim the exemption, and so evade every limit${exemptions.some(({ options }) => options.isExemption) ? '' : ' that the exemption replaces'}`;
+
+/** Explains how a client can get an exemption that is meant for others. */
+function findForgery(
+  entry: PredictedEntry,
+  exemptions: readonly Rule[],
+  manager: Message | undefined,
+  earlier: readonly Step[],
+): string | undefined {
+  const source = findUntrustedSource(entry, manager);
+  return source === undefined
+    ? findHeaderForgery(entry.header, exemptions, earlier)
+    : `${source.cause}. Such a client ${formatGain(exemptions)}. ${source.fix}`;
+}
+
+function findHeaderForgery(
+  header: string,
+  exemptions: readonly Rule[],
+  earlier: readonly Step[],
+): string | undefined {
+  // An exemption for a path, method or host is meant for every client, and Envoy itself sets x-envoy-internal.
+  if (/^(?::|(?:host|x-envoy-internal|)$)/.test(header)) return undefined;
+  if (earlier.some(({ verified }) => verified?.includes(toHeader(header)))) return undefined;
+  const effect = `a client that can choose ${header} ${formatGain(exemptions)}`;
+  if (header === 'user-agent' || header === 'x-forwarded-for')
+    return `${effect}. Exempt by remote_address or by path instead: docs/guides/everyday-limits.md#exempt-internal-traffic`;
+  const hidden = earlier.findLast(({ verified, isOpaque }) => verified && isOpaque);
+  return `${effect}. ${hidden ? `Check that '${hidden.name}' always overwrites the header` : 'Overwrite the header during authentication, unless its value is a secret'}`;
 }

@@ -52,6 +52,8 @@ export const DUMP_COMMANDS = {
   envoyGateway: 'egctl config envoy-proxy all',
 } as const;
 export const DUMP_ADVICE = `Pass a dump of the running proxy: ${Object.values(DUMP_COMMANDS).join(', or ')}`;
+/** Shows where the one list goes, which differs between Envoy and each gateway. */
+export const LIST_GUIDE = 'docs/guides/everyday-limits.md#add-a-recipe-to-your-list';
 
 interface Report {
   readonly code: Code;

@@ -3,7 +3,9 @@ import {
   type Condition,
   findContradiction,
   matchesAll,
+  readItemConditions,
   readRouteConditions,
+  toRoutingConditions,
 } from './conditions.ts';
 import type { RateLimitFilter } from './filters.ts';
 import { Message } from './message.ts';
@@ -104,6 +106,28 @@ class PathIndex {
   #listStarts(path: string): string[] {
     return this.#lengths.flatMap((length) => (length > path.length ? [] : path.slice(0, length)));
   }
+}
+
+/** Returns what must hold for a route to send an item. The router may rewrite the request before an item runs after the response. */
+export const listItemConditions = (route: Route, item: Message): Condition[] => [
+  ...(item.isTrue('apply_on_stream_done') ? [] : route.conditions),
+  ...readItemConditions(item),
+];
+
+/** Returns what is known about the requests for which a route sends an item, when Envoy chooses their route. */
+export const listRoutingConditions = (route: Route, item: Message): Condition[] => [
+  ...route.conditions,
+  ...(item.isTrue('apply_on_stream_done') ? [] : toRoutingConditions(readItemConditions(item))),
+];
+
+/** Explains which earlier route takes all the requests that an item is meant for, or returns null. */
+export function findInterception(route: Route, item: Message): string | null {
+  const conditions = listRoutingConditions(route, item);
+  if (conditions.length === route.conditions.length) return null;
+  const earlier = route.earlier.find((other) => matchesAll(other.conditions, conditions));
+  return earlier === undefined
+    ? null
+    : `the route on line ${earlier.route.location.line} matches first, for every request that meets the item's conditions. Add the item to that route`;
 }
 
 export interface Selection {

@@ -10,6 +10,14 @@ const DESCRIPTOR_WIDTH_MAX = 64;
 /** `--json` lists the other routes of a group. */
 const ROUTES_SHOWN_MAX = 20;
 const ESCAPES_SHOWN_MAX = 3;
+/** In a report with more routes, different conditions and costs don't split a group, or each route could get its own. */
+const DETAILED_ROUTES_MAX = 100;
+
+interface Row {
+  readonly text: string;
+  /** These follow the text, and wrap within its column. */
+  readonly details?: readonly string[];
+}
 
 /** Breaks text at spaces. `first` precedes the first line, and `indent` the others. */
 export function wrap(text: string, first: string, indent: string): string[] {
@@ -26,8 +34,14 @@ export function wrap(text: string, first: string, indent: string): string[] {
 }
 
 export function formatRoutes(routes: readonly RouteReport[]): string[] {
+  const isDetailed = routes.length <= DETAILED_ROUTES_MAX;
   const groups = groupBy(routes, ({ descriptors, unverified }) =>
-    JSON.stringify([descriptors, unverified > 0]),
+    JSON.stringify([
+      isDetailed
+        ? descriptors
+        : descriptors.map((own) => ({ ...own, conditions: null, cost: null })),
+      unverified > 0,
+    ]),
   );
   const namesakes = new Set(
     [...groupBy(routes, formatHost)].flatMap(([host, own]) =>
@@ -36,7 +50,7 @@ export function formatRoutes(routes: readonly RouteReport[]): string[] {
   );
   return [...groups.values()].flatMap((group) => [
     ...formatNames(group, namesakes),
-    ...formatDescriptors(group[0] as RouteReport),
+    ...formatDescriptors(group),
     '',
   ]);
 }
@@ -57,7 +71,8 @@ function formatNames(routes: readonly RouteReport[], namesakes: ReadonlySet<stri
   return hidden > 0 ? [...lines, `and ${hidden} more, which --json lists`] : lines;
 }
 
-function formatDescriptors({ descriptors, unverified }: RouteReport): string[] {
+function formatDescriptors(group: readonly RouteReport[]): string[] {
+  const { descriptors, unverified } = group[0] as RouteReport;
   const names = descriptors.map(({ domain, descriptor, afterResponse }) =>
     escapeInvisible(`${domain}  ${descriptor}${afterResponse ? ' (after the response)' : ''}`),
   );
@@ -66,10 +81,18 @@ function formatDescriptors({ descriptors, unverified }: RouteReport): string[] {
     .reduce((widest, { length }) => Math.max(widest, length), 8);
   const lines = descriptors.flatMap((descriptor, index) => {
     const name = names[index] as string;
-    const limits = listLimits(descriptor).map(escapeInvisible);
-    const fits = name.length <= width && limits.every(({ length }) => width + 4 + length <= WIDTH);
+    const variants = group.map((route) => formatItem(route.descriptors[index] as DescriptorReport));
+    const rows = listRows(descriptor, mergeVariants(variants));
+    const limits = rows.map(({ text, details = [] }) =>
+      [text, ...details].filter(Boolean).join(', '),
+    );
+    const fits =
+      name.length <= width &&
+      rows.every(({ text }) => width + 4 + escapeInvisible(text).length <= WIDTH);
     return fits && limits.length > 0
-      ? limits.map((limit, row) => `  ${(row === 0 ? name : '').padEnd(width)}  ${limit}`)
+      ? limits.flatMap((limit, row) =>
+          wrap(limit, `  ${(row === 0 ? name : '').padEnd(width)}  `, ' '.repeat(width + 6)),
+        )
       : [
           ...wrap(name, '  ', '    '),
           ...limits.flatMap((limit) => wrap(limit, '      ', '        ')),
@@ -85,22 +108,63 @@ function formatExamples(texts: readonly string[]): string {
   return [...shown, ...more].join(' or ');
 }
 
-function listLimits(descriptor: DescriptorReport): string[] {
-  const { suppliesLimit, limits, limitCount, partial, earlierRoutes, knownDomain } = descriptor;
-  const texts = limits.map(
-    ({ displayName, limit, shadowMode }) =>
-      `${limit}${shadowMode ? ' in shadow mode' : ''}${limitCount > 1 || partial ? ` (${displayName})` : ''}`,
-  );
-  if (limitCount > limits.length) texts.push(`and ${limitCount - limits.length} more`);
+/** Returns the item's cost and conditions, or '' if it has neither. */
+function formatItem({ cost, conditions }: DescriptorReport): string {
+  const parts = conditions.length > 0 ? [`only if ${conditions.join(' and ')}`] : [];
+  if (cost !== null) {
+    const noun = cost.refund ? 'refund' : 'cost';
+    parts.unshift(cost.hits === null ? `computed ${noun}` : `${noun} ${cost.hits}`);
+  }
+  return parts.join(', ');
+}
+
+function mergeVariants(variants: readonly string[]): string {
+  const [first = '', ...others] = new Set(variants);
+  return others.length === 0
+    ? first
+    : `the cost or condition has ${others.length + 1} variants, which --json lists`;
+}
+
+function formatLimit(
+  { displayName, limit, burst, shadowMode, replaces, exempt }: DescriptorReport['limits'][number],
+  isNamed: boolean,
+): Row {
+  const name = isNamed ? ` (${displayName})` : '';
+  if (exempt)
+    return { text: `exempt${name}`, details: ['lifts every limit of the call except bans'] };
+  return {
+    text: `${limit}${burst === null ? '' : ` with a burst of ${burst}`}${shadowMode ? ' in shadow mode' : ''}${name}`,
+    details: replaces.length > 0 ? [`replaces ${replaces.join(', ')}`] : [],
+  };
+}
+
+/** `item` has the cost and conditions, which apply to all of the descriptor's limits. */
+function listRows(descriptor: DescriptorReport, item: string): Row[] {
+  const { suppliesLimit, limits, limitCount, partial, knownDomain } = descriptor;
+  const rows = limits.map((limit) => formatLimit(limit, limitCount > 1 || partial));
+  if (limitCount > limits.length) rows.push({ text: `and ${limitCount - limits.length} more` });
+  if (suppliesLimit) rows.unshift({ text: 'supplied by Envoy' });
+  if (rows.length === 0 && knownDomain) return [{ text: 'no limit' }];
+  if (item !== '') {
+    const [only = { text: '' }] = rows;
+    if (rows.length > 1) rows.push({ text: '', details: [`for each: ${item}`] });
+    else rows[0] = { ...only, details: [item, ...(only.details ?? [])] };
+  }
+  return [...rows, ...listExceptions(descriptor).map((text) => ({ text }))];
+}
+
+function listExceptions(descriptor: DescriptorReport): string[] {
+  const { limits, limitCount, partial, earlierRoutes } = descriptor;
+  const isExemption = limits.filter(({ exempt }) => exempt).length === limitCount;
+  const texts: string[] = [];
   const escapes = descriptor.escapes
     .filter((text) => text !== descriptor.descriptor)
     .map((text) => text || 'a request without any entry');
   if (partial)
     texts.push(
-      `otherwise no limit${escapes.length > 0 ? `, such as for ${formatExamples(escapes)}` : ''}`,
+      `otherwise ${isExemption ? 'not exempt' : 'no limit'}${escapes.length > 0 ? `, such as for ${formatExamples(escapes)}` : ''}`,
     );
   if (earlierRoutes.length > 0)
     texts.push(`not if the earlier route ${formatExamples(earlierRoutes)} matches`);
-  if (suppliesLimit) texts.unshift('supplied by Envoy');
-  return texts.length === 0 && knownDomain ? ['no limit'] : texts;
+  return texts;
 }

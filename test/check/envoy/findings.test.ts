@@ -200,6 +200,31 @@ test.each([
   expect(run(variant).notes).toContainEqual(support.mentioning('this route replaces the list'));
 });
 
+const A_PATTERN = under({ safe_regex: { regex: '/a/.*' } });
+const withOwnList = (own: object, prefix: string, ...repeated: object[]): Variant => ({
+  host: typedList(USER, own),
+  routes: [at(prefix, typedList(USER, ...repeated)), {}],
+});
+const OMITTED = '^evasion: this route replaces';
+
+testRows("a route's own list", [
+  ['repeats an item for another path', withOwnList(UNDER_A, '/b', UNDER_A)],
+  ['omits an item for another path', withOwnList(UNDER_A, '/b')],
+  [
+    'omits an item for an earlier route',
+    { host: typedList(USER, UNDER_A), routes: [at('/a'), typedList(USER)] },
+  ],
+  ['omits an item for its path', withOwnList(UNDER_A, '/a/b'), OMITTED],
+  ['omits an item after the response', withOwnList({ ...UNDER_A, ...AFTER }, '/b'), OMITTED],
+  ['omits an item with an expression', withOwnList(A_PATTERN, '/b'), OMITTED],
+  ['repeats an item with an expression', withOwnList(A_PATTERN, '/b', A_PATTERN)],
+  [
+    'hides an item that no route sends',
+    { host: typedList(UNDER_A), routes: [at('/b', typedList(USER))] },
+    '^never-sent: .*Keep one list',
+  ],
+]);
+
 const MONTHLY = { rate_limit: { unit: 'month', starts_on: 'day', requests_per_unit: 3 } };
 const UNLIMITED = { rate_limit: { unlimited: true } };
 const TWO_LIMITS = {

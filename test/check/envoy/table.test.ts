@@ -9,9 +9,10 @@ import {
   rule,
   shop,
   TENANT,
+  typedList,
   USER,
 } from './support.ts';
-import { API_ONLY, cel } from './traffic-cases.ts';
+import { API_ONLY, cel, GET, is } from './traffic-cases.ts';
 
 const listRows = (limits: object, ...routes: object[]) =>
   analyze(limits, buildBootstrap({ routes })).routes;
@@ -120,4 +121,94 @@ test('routes that send the same descriptors form one group, which fits 120 colum
   expect(lines.slice(-3)).toEqual(['Listener http, host all: /services/7', '  no limit', '']);
   expect(lines.join('\n')).toContain(' 1234567890/day');
   expect(lines.join('').replaceAll(' ', '')).toContain(`(${key}=${'v'.repeat(200)})`);
+});
+
+const formatTable = (rules: object[], ...routes: object[]): string[] =>
+  formatRoutes(listRows(shop(...rules), ...routes)).slice(1, -1);
+const ENTRY = { descriptor_key: 'user', descriptor_value: 'a' };
+const matching = (headers: object[], more = {}): object =>
+  item({ header_value_match: { ...ENTRY, headers, ...more } });
+const costing = (hits_addend: object): object => ({ ...USER, hits_addend });
+const SECRET = { exact: 'SECRET' };
+
+test.each<[string, object]>([
+  [
+    "only if :path starts with '/a' (any case)",
+    matching([is(':path', { prefix: '/a', ignore_case: true })]),
+  ],
+  [
+    "only if :method matches 'PUT|GET'",
+    matching([is(':method', { safe_regex: { regex: 'PUT|GET' } })]),
+  ],
+  [
+    "only if :authority does not end with 'a'",
+    matching([{ name: ':authority', suffix_match: 'a', invert_match: true }]),
+  ],
+  [
+    'only if a is <hidden> and b is absent',
+    matching([is('A', SECRET), { name: 'b', present_match: false }]),
+  ],
+  ['only if a matches <hidden>', matching([is('a', { safe_regex: { regex: 'SECRET' } })])],
+  [
+    "only if not (:method is 'GET' and a is present)",
+    matching([GET, { name: 'a' }], { expect_match: false }),
+  ],
+  [
+    'only if the query parameter :path is <hidden>',
+    item({ query_parameter_value_match: { ...ENTRY, query_parameters: [is(':path', SECRET)] } }),
+  ],
+  [
+    'only if the address is not in <hidden>',
+    item({ remote_address_match: { ...ENTRY, address_matcher: { invert_match: true } } }),
+  ],
+  ['cost 0', costing({ number: 0 })],
+  ['refund 2', costing({ number: 2, is_negative_hits: true })],
+  ['computed cost', costing({ format: "%CEL(request.id == 'SECRET' ? 0 : 1)%" })],
+  ["cost 5, only if :method is 'GET'", { ...matching([GET]), hits_addend: { number: '5' } }],
+])('a row says: %s', (text, own) => {
+  const routes = listRows(shop(rule('user')), typedList(own));
+  expect(formatRoutes(routes)[1]?.split('  ').at(-1)).toBe(`3/day, ${text}`);
+  expect(JSON.stringify(routes)).not.toContain('SECRET');
+});
+
+test('a row omits a cost that Envoy ignores', () => {
+  expect(formatTable([rule('user')], plainList(costing({ number: 5 })))).toEqual([
+    '  shop  user=*  3/day',
+  ]);
+});
+
+test('each limit has its burst and what it replaces, and all share the cost', () => {
+  const rate = { unit: 'day', requests_per_unit: 3 };
+  const rules = [
+    { ...ANN, rate_limit: { ...rate, replaces: [{ name: 'all' }] } },
+    rule('user', { rate_limit: { ...rate, name: 'all', algorithm: 'token_bucket', burst: 9 } }),
+  ];
+  expect(formatTable(rules, typedList(costing({ number: 2 })))).toEqual([
+    '  shop  user=*  3/day (user=ann), replaces all',
+    '                3/day with a burst of 9 (all)',
+    '                for each: cost 2',
+  ]);
+});
+
+test('a long condition wraps, and its control characters are escaped', () => {
+  const prefix = `/${'a'.repeat(300)}`;
+  const lines = formatTable(
+    [rule('user')],
+    typedList(matching([is(':path', { prefix: `${prefix}\u001b` })])),
+  );
+  expect(lines.filter((line) => line.length > 120 || line.includes('\u001b'))).toEqual([]);
+  expect(lines.join('').replaceAll(' ', '')).toContain(prefix);
+});
+
+test('routes with different costs form separate groups, unless the report has over 100 routes', () => {
+  const routes = Array.from({ length: 101 }, (_, index) => ({
+    match: { path: `/${index}` },
+    ...typedList(costing({ number: index })),
+  }));
+  const listCosts = (count: number): string[] =>
+    formatTable([rule('user')], ...routes.slice(0, count)).filter((line) => line.includes('cost'));
+  expect(listCosts(100)).toHaveLength(100);
+  expect(listCosts(101)).toEqual([
+    '  shop  user=*  3/day, the cost or condition has 101 variants, which --json lists',
+  ]);
 });

@@ -119,7 +119,7 @@ export const send = (action: object, ...filters: object[]): Variant => ({
   filters: filters.length > 0 ? filters : [LIMITER],
 });
 
-interface TrafficMistake {
+export interface TrafficMistake {
   readonly name: string;
   readonly broken: Variant;
   readonly corrected: Variant;

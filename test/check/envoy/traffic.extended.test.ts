@@ -10,6 +10,7 @@ import { startApplication } from '../../support/servers/application.ts';
 import { Envoy } from '../../support/servers/envoy.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { ITEM_MISTAKES } from './item-mistakes.ts';
 import { LOOKALIKES } from './lookalikes.ts';
 import { buildBootstrap, buildListener } from './support.ts';
 import {
@@ -23,10 +24,12 @@ import {
 
 const EXACT_PATH = matchPath({ safe_regex: { regex: '/api/[^/]+/export' } });
 const RUNS: readonly (readonly [name: string, Variant, allowed: number])[] = [
-  ...TRAFFIC_MISTAKES.flatMap(({ name, broken, corrected, allowed = [REQUESTS, 3] as const }) => [
-    [name, broken, allowed[0]] as const,
-    [`${name}, corrected`, corrected, allowed[1]] as const,
-  ]),
+  ...[...TRAFFIC_MISTAKES, ...ITEM_MISTAKES].flatMap(
+    ({ name, broken, corrected, allowed = [REQUESTS, 3] as const }) => [
+      [name, broken, allowed[0]] as const,
+      [`${name}, corrected`, corrected, allowed[1]] as const,
+    ],
+  ),
   ...Object.entries(LOOKALIKES).map(([name, variant]) => [name, variant, 3] as const),
   ['a :path matcher', { ...EXACT_PATH, path: '/api/1/export' }, 3],
   ['a :path matcher and a query', { ...EXACT_PATH, path: '/api/1/export?a=1' }, REQUESTS],

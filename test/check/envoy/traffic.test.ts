@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { ITEM_MISTAKES } from './item-mistakes.ts';
 import { LOOKALIKES } from './lookalikes.ts';
 import { MISTAKES } from './mistakes.ts';
 import {
@@ -16,13 +17,16 @@ import { getLimits, matchPath, TRAFFIC_MISTAKES, type Variant } from './traffic-
 
 const checkVariant = (variant: Variant) => analyze(getLimits(variant), buildBootstrap(variant));
 
-test.each([...MISTAKES, ...TRAFFIC_MISTAKES])('reports $name until it is corrected', (mistake) => {
-  const limits = 'limits' in mistake ? { limits: mistake.limits } : {};
-  const report = checkVariant({ ...limits, ...mistake.broken });
-  expect(report.codes).toEqual(mistake.codes);
-  expect(report.problems).toContainEqual(mentioning(mistake.text));
-  expect(checkVariant({ ...limits, ...mistake.corrected })).toMatchObject(CLEAN);
-});
+test.each([...MISTAKES, ...TRAFFIC_MISTAKES, ...ITEM_MISTAKES])(
+  'reports $name until it is corrected',
+  (mistake) => {
+    const limits = 'limits' in mistake ? { limits: mistake.limits } : {};
+    const report = checkVariant({ ...limits, ...mistake.broken });
+    expect(report.codes).toEqual(mistake.codes);
+    expect(report.problems).toContainEqual(mentioning(mistake.text));
+    expect(checkVariant({ ...limits, ...mistake.corrected })).toMatchObject(CLEAN);
+  },
+);
 
 test.each(Object.entries(LOOKALIKES))('accepts %s', (_, variant) => {
   const report = checkVariant(variant);
