@@ -35,7 +35,7 @@ import {
   nameSubject,
   type Subject,
 } from './describe-verdict.ts';
-import type { LimitFacts, Reduction } from './facts.ts';
+import { type LimitFacts, REQUESTS_MIN, type Reduction } from './facts.ts';
 import { endIncident, holdVerdict, type Streak } from './incident.ts';
 import { judgeLimit } from './judge.ts';
 import { findUnlistedCut, identifyLimit, type LastChange, noteSize } from './last-changes.ts';
@@ -366,22 +366,24 @@ export class LimitMonitor {
       hasPlans: !!rule?.plans || !!this.#deps.overrides.active.find(domain)?.customerLimits,
       isMetered: applied?.limit.window.isMetered === true,
       hitsPerRequest: within / allowedCharges || 1,
-      reduction: await this.#findReduction(subject),
+      reduction: await this.#findReduction(subject, history),
     };
   }
 
-  async #findReduction(subject: Subject): Promise<Reduction | null> {
+  async #findReduction(subject: Subject, history: LimitHistory): Promise<Reduction | null> {
     const { domain, rule, applied, change } = subject;
     const limit = applied ? measureLimit(applied) : NO_SIZE;
     if (change && isReducedByEdit(subject)) {
-      const { atMs, previous, splitFrom, planFactor } = change;
+      const { atMs, previous, splitFrom, planFactor, appendedMs = 0 } = change;
       const shortfall = applied ? computeShortfall(previous, limit) : Infinity;
       // An override that restores the previous size is a repair, except for plans, which it may leave as they are.
       if (shortfall === 1 && planFactor === undefined) return null;
       const factor = Math.max(shortfall, planFactor === 0 ? Infinity : (planFactor ?? 1));
       const hasOthers =
         splitFrom === undefined || (await this.#servesOthers(domain, splitFrom, atMs));
-      const isException = change.isException === true && hasOthers;
+      // Appending an address to a blocklist must not excuse the harm that a network in it already does.
+      const { newlyRejected } = sumMinutes(history, 0, findStart(appendedMs, MINUTE_MS));
+      const isException = change.isException === true && hasOthers && newlyRejected < REQUESTS_MIN;
       return { kind: 'edit', atMs, previous, factor, isException };
     }
     if (rule === null || !isReducedByOverride(subject)) return null;

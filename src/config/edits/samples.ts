@@ -1,8 +1,12 @@
 /** Generates a sample request for every rule in either of two versions of a domain. */
+import type { EntryPattern } from '../../core/limits-edit.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { listLevels } from '../../core/rules/limit-name.ts';
 import type { DescriptorConfig } from '../../core/rules/limits-file.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../core/rules/request.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
 import { formatMatcherName } from '../descriptors/matchers.ts';
 
@@ -122,6 +126,16 @@ function* generateInterceptedSamples(version: Samples, other: Samples): Generato
  */
 export function formatNetworkSample(network: string): string {
   return network.replace(/^([\d.]+)\/32$|^(.+)\/128$/, '$1$2');
+}
+
+/** Returns the descriptors that a sample of the rule stands for. */
+export function toPatterns(entries: Entries, { position }: Rule): EntryPattern[] {
+  const levels = position === undefined ? [] : (listLevels(position) as RuleNode[]);
+  return entries.map(({ key, value, pattern = value, isExact }, depth) => ({
+    key,
+    value: pattern,
+    ...(isExact === undefined && levels[depth]?.spec.values && { isNetwork: true }),
+  }));
 }
 
 function createSamples({ key, value, values, cidr }: DescriptorConfig): Sample[] {

@@ -1,11 +1,11 @@
 /** Compares two versions of a domain in the service, and yields to requests while it works. */
 
+import { isIP } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { hasSharedCounter } from '../../core/counting/shared-counter.ts';
 import { measureLimit } from '../../core/limit-size.ts';
 import {
   type EditedLimit,
-  type EntryPattern,
   type LimitSize,
   type NamedLimit,
   REQUIRED_KEYS_RULE,
@@ -31,7 +31,7 @@ import { formatPlanChange, pairLimits } from './compare-plans.ts';
 import { compileDescriptors } from './compile-descriptors.ts';
 import { formatChange, formatTotals } from './format-comparison.ts';
 import type { LimitsVersion } from './limits-version.ts';
-import type { Entries } from './samples.ts';
+import { type Entries, type Sample, toPatterns } from './samples.ts';
 
 const LINES_MAX = 20;
 const TEXT_LENGTH_MAX = 300;
@@ -63,6 +63,7 @@ export async function summarizeEdit(
   const changes: LimitsChange[] = [];
   const keys = listAddedKeys(old.rules, next.rules);
   const limits = [...keys];
+  const addresses = new Set<EditedLimit>();
   const newSamples: SampleComparison[] = [];
   const replaced = [selected.old.replaced, selected.next.replaced] as const;
   const labels: LimitsChange[] = [];
@@ -71,8 +72,12 @@ export async function summarizeEdit(
     if (sample === null || sample.affects === 'defaults') continue;
     (affectsDecisions(sample) ? changes : labels).push(...sample.changes);
     // The judge would apply an overlap's previous size to all of the limit's traffic.
-    if (affectsDecisions(sample) && !sample.isOverlap)
-      limits.push(...listEditedLimits(sample, next.rules));
+    if (affectsDecisions(sample) && !sample.isOverlap) {
+      for (const limit of listEditedLimits(sample, next.rules)) {
+        limits.push(limit);
+        if (limit.isException && sample.entries.some(isListedAddress)) addresses.add(limit);
+      }
+    }
     if (sample.isNew) newSamples.push(sample);
   }
   if (keys.length + changes.length === 0 && !selected.isPartial) return null;
@@ -87,8 +92,26 @@ export async function summarizeEdit(
       ...lines.slice(0, LINES_MAX).map((line) => truncate(line, TEXT_LENGTH_MAX)),
       ...(lines.length > LINES_MAX ? [`and ${lines.length - LINES_MAX} more lines`] : []),
     ],
-    limits: selectListed(limits).map((limit) => markNarrowed(limit, newSamples)),
+    limits: selectListed(omitCovered(addresses, limits)).map((limit) =>
+      markNarrowed(limit, newSamples),
+    ),
   };
+}
+
+/** The judge reads only a limit's last change, so a new address must not excuse a new network or a cut of the same list. */
+function omitCovered(
+  addresses: ReadonlySet<EditedLimit>,
+  limits: readonly EditedLimit[],
+): EditedLimit[] {
+  const broad = new Set(
+    limits.flatMap(({ rule, isException, inherited }) => ((isException ?? inherited) ? [] : rule)),
+  );
+  return limits.filter((limit) => !addresses.has(limit) || !broad.has(limit.rule));
+}
+
+/** Whether the sample stands for a single address in `cidr`. */
+function isListedAddress({ isExact, value }: Sample): boolean {
+  return isExact === undefined && isIP(value) !== 0;
 }
 
 /** A limit's history also shows a change of size, so such changes are the first to be left out. */
@@ -140,7 +163,11 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
   const pairs = pairLimits(sample.old, sample.next);
   const resized = pairs.filter(([old, next]) => formatSize(old) !== formatSize(next));
   return (resized.length > 0 ? resized : pairs).flatMap(([old, next]): EditedLimit[] => {
-    if (next === undefined) return [describeRemoved(old as Rule, sample, rules)];
+    if (next === undefined) {
+      // The judge would take an unblocked address for a change of the whole blocklist.
+      const isUnblocked = old?.limit.capacity === 0 && sample.entries.some(isListedAddress);
+      return isUnblocked ? [] : [describeRemoved(old as Rule, sample, rules)];
+    }
     const isAdded = old?.descriptorPath !== next.descriptorPath;
     const isGone = change.change === 'gone';
     const removed = isAdded && (isGone || fallsToDefault(sample, old, next)) ? old : undefined;
@@ -177,7 +204,7 @@ function fallsToDefault({ isNew }: SampleComparison, old: Rule | undefined, next
 
 /** Whether a new rule bans one value, or gives one counter of a per-client limit a limit of its own. */
 function singlesOut({ entries }: SampleComparison, old: Rule | undefined, next: Rule): boolean {
-  const exact = entries.filter(({ isExact }) => isExact === true);
+  const exact = entries.filter((entry) => entry.isExact === true || isListedAddress(entry));
   if (next.limit.capacity === 0) return exact.length > 0;
   return old !== undefined && !hasSharedCounter(old) && exact.length === entries.length;
 }
@@ -204,15 +231,6 @@ function isDeclared(entries: Entries, { root }: DomainRules): boolean {
   let node: RuleNode | null = root;
   for (const entry of entries) node = node?.step(entry) ?? null;
   return node !== null && (node.rule !== null || node.children().next().done === true);
-}
-
-function toPatterns(entries: Entries, { position }: Rule): EntryPattern[] {
-  const levels = position === undefined ? [] : (listLevels(position) as RuleNode[]);
-  return entries.map(({ key, value, pattern = value, isExact }, depth) => ({
-    key,
-    value: pattern,
-    ...(isExact === undefined && levels[depth]?.spec.values && { isNetwork: true }),
-  }));
 }
 
 function describeChange(old: Rule | undefined, next: Rule, { plans = [] }: LimitsChange): string {

@@ -90,7 +90,56 @@ const repair = (name: string, events: Record<number, Event>, endsBy: number): Co
   ],
 });
 
+const BLOCKED = '192.0.2.1, 192.0.2.2';
+const BLOCKLIST = `{ key: remote_address, cidr: [${BLOCKED}], ${limit(0, 'minute')} }`;
+const OTHER_ADDRESSES = `, { key: remote_address, ${limit(100, 'minute')} }`;
+const append =
+  (text: string): Event =>
+  (fleet) =>
+    fleet.reload('], rate', `, ${text}], rate`);
+const unblock =
+  (address: string): Event =>
+  (fleet) =>
+    fleet.reload(`${address}, `, '');
+
+const editBlocklist = (name: string, others: string, events: Record<number, Event>): Course => ({
+  name,
+  limits: file(BLOCKLIST + others),
+  traffic: [
+    { send: 'remote_address=192.0.2.#', clients: 4, rate: 4 },
+    { send: 'remote_address=203.0.113.#', clients: 50, rate: 4 },
+  ],
+  events,
+  minutes: [2, 10],
+  kind: 'mass_rejections',
+});
+
 const COURSES: readonly Course[] = [
+  ...['', OTHER_ADDRESSES].map((others) =>
+    editBlocklist(
+      `single addresses in a blocklist page no one${others && ', beside a limit'}`,
+      others,
+      {
+        2: append('192.0.2.66'),
+        4: append('192.0.2.3'),
+        6: unblock('192.0.2.66'),
+        8: unblock('192.0.2.1'),
+      },
+    ),
+  ),
+  {
+    ...editBlocklist(
+      'a blocked network with the users pages on through a new address',
+      OTHER_ADDRESSES,
+      {
+        2: append('203.0.113.0/24'),
+        5: append('192.0.2.66'),
+        7: append('192.0.2.67'),
+      },
+    ),
+    first: [0, 60],
+    last: [8 * 60, 8 * 60],
+  },
   repair('a new rule', { 6: addRuleForPro }, 21),
   repair(
     'a new rule that reaches one replica 2 minutes late',
