@@ -107,7 +107,7 @@ function describe(decision: Decision, index: number, hash: number): CapturedDesc
   const descriptor = decision.request.descriptors[index] as Descriptor;
   const { hitsAddend, limit } = descriptor;
   const checks = decision.checks.filter((_, i) => decision.descriptors[i] === descriptor);
-  const slots = checks.find(isConcurrencyCheck);
+  const slots = checks.find((check) => check.liftedBy === null && isConcurrencyCheck(check));
   return {
     entries: stripSlotToken(descriptor).entries.map((entry) => ({
       key: entry.key,

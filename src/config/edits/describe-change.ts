@@ -1,5 +1,4 @@
 /** Words what an edit does to one sample request. */
-import { isDeepStrictEqual } from 'node:util';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName, listLevels } from '../../core/rules/limit-name.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
@@ -16,6 +15,7 @@ import {
   SIDE_EFFECTS,
   type Versions,
 } from './compare-settings.ts';
+import { isExempt, Lifting, liftsOthers } from './lifted-limits.ts';
 import type { Match } from './sample-matcher.ts';
 
 export interface ChangeDetails {
@@ -41,8 +41,12 @@ export interface Difference {
 }
 
 /** `allows` and `before` are JSON output, so their wording cannot change. */
-const JSON_OUTPUT_TERMS = { replacing: 'in place of', shadowMode: 'on trial' };
-const DISPLAY_TERMS = { replacing: 'replacing', shadowMode: 'in shadow mode' };
+const JSON_OUTPUT_TERMS = { exempt: 'exempt', replacing: 'in place of', shadowMode: 'on trial' };
+const DISPLAY_TERMS = {
+  exempt: 'exempt from all limits except bans',
+  replacing: 'replacing',
+  shadowMode: 'in shadow mode',
+};
 
 /** `rule` is the path of the sampled rule, or null if only the request names the sample. Returns null if nothing differs. */
 export function describeChange(rule: string | null, versions: Versions): Difference | null {
@@ -75,7 +79,7 @@ type Wording = Omit<Difference, 'details'> & { readonly text: string };
 /** Whether both rules are `unlimited`, and at most the order of their `replaces` differs. */
 function replacesSameLimits({ rules: [old] }: Match, { rules: [next] }: Match): boolean {
   if (!old?.unlimited || !next?.unlimited) return false;
-  return isDeepStrictEqual(new Set(old.replaces), new Set(next.replaces));
+  return new Lifting([old]).id === new Lifting([next]).id;
 }
 
 /** Compares the other settings of limits whose rates and counters are unchanged. */
@@ -89,7 +93,10 @@ function describeSettings(versions: Versions): Wording | null {
     labels.push(...listDifferences(SIDE_EFFECTS, versions, pairs));
   if (settings.length + labels.length === 0) return null;
   const limits = formatLimits(next.rules, DISPLAY_TERMS) || formatAbsence(next);
-  const effects = describeUsageEffect(old.counted, next.counted) + describeRenames(pairs);
+  const effects =
+    describeLifting(versions) +
+    describeUsageEffect(old.counted, next.counted) +
+    describeRenames(pairs);
   const isLimited = next.limits.length > 0;
   return {
     text: `still ${limits}, but ${formatNames([...settings, ...labels])} changed${effects}`,
@@ -107,9 +114,7 @@ function describeLimits(
 ): Wording {
   const { old, next } = versions;
   // `unlimited` allows the same requests as no rule, but has metrics and reports a remaining quota.
-  const isLabel = [...old.rules, ...next.rules].every(
-    ({ unlimited, replaces }) => unlimited && replaces.length === 0,
-  );
+  const isLabel = [...old.rules, ...next.rules].every((own) => own.unlimited && !liftsOthers(own));
   const format = (match: Match): string => {
     const text =
       isLabel && match.path !== '' ? 'unlimited' : formatLimits(match.rules, DISPLAY_TERMS);
@@ -125,7 +130,27 @@ function describeLimits(
   const effects =
     describeFactors(old.limits, next.limits) + describeCounters(versions, resetCause) + usage;
   const { text, settings } = describeOtherSettings(versions, usage !== '');
-  return { text: limits + effects + text, affects: isLabel ? 'labels' : 'limits', settings };
+  return {
+    text: limits + effects + describeLifting(versions) + text,
+    affects: isLabel ? 'labels' : 'limits',
+    settings,
+  };
+}
+
+/** Says which other limits the edit lifts or brings back. `formatLimits` already names those that an unlimited rule lifts. */
+function describeLifting({ old, next }: Versions): string {
+  const [before, after] = [new Lifting(old.rules), new Lifting(next.rules)];
+  if (after.isExempt) return '';
+  const describe = (verb: string, own: Lifting, other: Lifting): string => {
+    const names = own.names.filter((name) => !other.names.includes(name));
+    return names.length === 0 ? '' : `. ${verb} ${names.join(', ')}`;
+  };
+  const added = describe('Now replaces', new Lifting(next.limits), before);
+  const isEnded = before.isExempt || (old.limits.length === 0 && !before.isEmpty && after.isEmpty);
+  return (
+    added +
+    (isEnded ? '. The other limits apply again' : describe('No longer replaces', before, after))
+  );
 }
 
 function describeCounters({ old, next }: Versions, resetCause: string | null): string {
@@ -148,16 +173,11 @@ function describeOtherSettings(
 ): Omit<Wording, 'affects'> {
   const { old, next } = versions;
   const pairs = old.limits.length === 0 ? [] : pairLimits(old.limits, next.limits);
-  const described = ['calendar', 'plans', ...(hasUsageText ? ['keep_periods'] : [])];
+  const described = ['calendar', 'plans', 'replaces', ...(hasUsageText ? ['keep_periods'] : [])];
   if (!old.limits.some(isConcurrent) || !next.limits.some(isConcurrent)) described.push('expires');
   const settings = listDifferences(SETTINGS, versions, pairs).filter(
     (name) => !described.includes(name),
   );
-  // A limit that loses its `replaces` brings others back, even if it is itself removed or becomes unlimited.
-  const isLost = (name: string): boolean =>
-    !next.rules.some(({ replaces }) => replaces.includes(name));
-  if (next.path !== '' && old.limits.some(({ replaces }) => replaces.some(isLost)))
-    settings.push('replaces');
   // Another rule is expected to have other labels.
   const kept = hasSameDescriptor(old, next)
     ? pairLimits(old.rules, next.rules).filter(([before]) => before)
@@ -209,6 +229,7 @@ export function nameRules([first, second]: readonly Rule[]): string {
 
 function formatLimits(rules: readonly Rule[], terms: typeof DISPLAY_TERMS): string {
   const texts = rules.flatMap((rule) => {
+    if (isExempt(rule)) return [terms.exempt];
     if (rule.unlimited) {
       const names = rule.replaces.join(', ');
       return names === '' ? [] : [`unlimited, ${terms.replacing} ${names}`];

@@ -4,6 +4,7 @@
  */
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
+import { liftsOthers } from './lifted-limits.ts';
 import type { SampleMatcher } from './sample-matcher.ts';
 import { ANY_VALUE, type Entries, formatNetworkSample, type Sample } from './samples.ts';
 import { intersectWildcards, listRivals } from './wildcard-overlaps.ts';
@@ -222,7 +223,7 @@ function isExemption(node: RuleNode | undefined): boolean {
 function isPlain(node: RuleNode | undefined): boolean {
   if (node === undefined || node.hasChildren) return false;
   return [node, ...node.additionalNodes].every(
-    ({ rule }) => rule === null || (rule.replaces.length === 0 && !rule.quotaMode),
+    ({ rule }) => rule === null || (!liftsOthers(rule) && !rule.quotaMode),
   );
 }
 

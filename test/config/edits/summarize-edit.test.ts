@@ -266,3 +266,70 @@ test('an overlap is recorded, but does not give a whole limit a previous size', 
     limits: [],
   });
 });
+
+const ban = (addresses: string, requests = 0) => `{ ip, cidr: [${addresses}], ${requests}/day }`;
+const OTHER_ADDRESSES = '{ ip, 9/day }';
+const listAddresses = (count: number, from = 1) => repeat(count, (n) => `1::${n + from}`);
+
+test.each([
+  ['an address', '1::1, 1::2, 1::3', [true]],
+  ['an address that replaces another', '1::1, 1::3', [true]],
+  ['a network', '1::1, 1::2, 2::/16', [undefined]],
+  ['a network before an address', '1::1, 1::2, 2::/16, 1::3', [undefined]],
+  ['a network after 60 addresses', `${listAddresses(62)}, 2::/16`, [undefined]],
+])('adding %s to a blocklist marks exceptions as %j', async (_, addresses, marks) => {
+  for (const others of ['', OTHER_ADDRESSES]) {
+    const summary = await summarize(
+      `${ban('1::1, 1::2')}, ${others}`,
+      `${ban(addresses)}, ${others}`,
+    );
+    const own = summary?.limits.filter(({ rule }) => rule !== 'ip');
+    expect(own?.map(({ isException }) => isException)).toEqual(marks);
+  }
+});
+
+test('a new address does not excuse a cut of its list', async () => {
+  const build = (addresses: string, requests: number) =>
+    `${ban(addresses, requests)}, ${OTHER_ADDRESSES}`;
+  const summary = await summarize(build('1::1, 1::2', 5), build('1::1, 1::2, 1::3', 1));
+  expect(summary?.limits.at(-1)?.change).toBe('went from 5/day to 1/day');
+});
+
+const UNBLOCKED = '9/day (was 0/day). Counters carry over';
+
+test.each([
+  ['the sixth', (all: string) => all.replace('1::6, ', ''), [`! shop ip=1::6: ${UNBLOCKED}`]],
+  [
+    'the first',
+    (all: string) => all.replace('1::1, ', ''),
+    [`! shop ip=1::1: ${UNBLOCKED}`, '! shop ip=1::2: still 0/day, but the metric name changed'],
+  ],
+  [
+    'an inserted one',
+    (all: string) => all.replace('1::6, ', '2::1, 1::6, '),
+    [expect.stringContaining('ip=2::1: 0/day (was 9/day)')],
+  ],
+])('of 1,100 blocked addresses, the history lists only %s', async (_, edit, lines) => {
+  const build = (addresses: string) => `${ban(addresses)}, ${OTHER_ADDRESSES}`;
+  const all = listAddresses(1100);
+  expect((await summarize(build(all), build(edit(all))))?.lines).toEqual(lines);
+});
+
+test('an address that moves between lists with other nested rules is a change', async () => {
+  const build = (first: string, second: string) =>
+    `${nest(`ip, cidr: [${first}]`)}, ${nest(`ip, cidr: [${second}]`, '{ user, 1/day }')}`;
+  const summary = await summarize(
+    build('1::1, 1::2, 1::3', '2::1, 2::2'),
+    build('1::1, 1::2', '2::1, 2::2, 1::3'),
+  );
+  expect(summary?.lines).toEqual([expect.stringContaining('ip=1::3,user: 1/day (was 9/day)')]);
+});
+
+test('an exemption that changes from replaces to exempt is recorded, and names no limit for the judge', async () => {
+  const build = (form: string) => `{ user, 9/day(name: x) }, { ip, cidr: [1::/16], ${form} }`;
+  const before = build('rate_limit: { unlimited: true, replaces: [{ name: x }] }');
+  expect(await summarize(before, build('exempt: true'))).toMatchObject({
+    lines: [expect.stringContaining('exempt from all limits')],
+    limits: [],
+  });
+});

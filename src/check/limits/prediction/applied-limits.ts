@@ -2,6 +2,7 @@
 
 import type { Domains } from '../../../config/edits/samples.ts';
 import { hasSharedCounter } from '../../../core/counting/shared-counter.ts';
+import type { Descriptor } from '../../../core/rules/request.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import type { RuleSet } from '../../../core/rules/rule-set.ts';
 import { isConcurrencyWindow } from '../../../core/rules/window.ts';
@@ -28,7 +29,24 @@ import {
   type Traffic,
 } from './traffic.ts';
 
-type MatchedLimit = Check & { readonly rule: Rule };
+export type MatchedLimit = Check & { readonly rule: Rule };
+
+/** Finds the limits of a call, and charges nothing. */
+export type Matcher = (domain: string, descriptors: readonly Descriptor[]) => Decision;
+
+export function createMatcher(domains: Domains, overrides: ActiveOverrides): Matcher {
+  const options = createLimiterOptions(toRuleSet(domains), overrides, () => 0);
+  return (domain, descriptors) => {
+    const decision = new Decision({ domain, descriptors, hitsAddend: 0 }, NOOP_LISTENER, options);
+    match(decision, options);
+    return decision;
+  };
+}
+
+function toRuleSet(domains: Domains): RuleSet {
+  const rules = new Map([...domains].map(([name, domain]) => [name, domain.rules]));
+  return { version: 1, domains: rules, brokenDomains: new Set() };
+}
 
 export class AppliedLimits {
   /** The stored counts by counter key. Only the active version has them. */
@@ -41,14 +59,10 @@ export class AppliedLimits {
   constructor(domains: Domains, traffic: Traffic, overrides: ActiveOverrides) {
     this.#traffic = traffic;
     this.#overrides = overrides;
-    const rules = new Map([...domains].map(([name, domain]) => [name, domain.rules]));
-    this.#ruleSet = { version: 1, domains: rules, brokenDomains: new Set() };
-    const options = createLimiterOptions(this.#ruleSet, overrides, () => 0);
+    this.#ruleSet = toRuleSet(domains);
+    const matchCall = createMatcher(domains, overrides);
     for (const client of traffic.clients) {
-      const request = { domain: client.domain, descriptors: [client.descriptor], hitsAddend: 0 };
-      const decision = new Decision(request, NOOP_LISTENER, options);
-      match(decision, options);
-      this.#matches.set(client, decision.checks);
+      this.#matches.set(client, matchCall(client.domain, [client.descriptor]).checks);
       for (const { key, rule } of this.listLimits(client)) {
         const count = client.descriptor.counts.find((stored) => stored.rule === rule.path);
         if (count !== undefined && !this.counts.has(key)) this.counts.set(key, count);
@@ -79,8 +93,12 @@ export class AppliedLimits {
     );
   }
 
-  /** `counts` comes from the active version. */
-  replay(counts: AppliedLimits['counts'], bound: Bound): Replay {
+  /** `counts` comes from the active version. `ReplayInput` documents `formerlyExempt`. */
+  replay(
+    counts: AppliedLimits['counts'],
+    bound: Bound,
+    formerlyExempt: ReadonlySet<Client>,
+  ): Replay {
     const { durationMs } = this.#traffic;
     const counters = new Map<string, { activity: Activity; factor: number; scale: number }>();
     for (const { isShared, clients: byKey } of this.#groupCounters()) {
@@ -122,6 +140,7 @@ export class AppliedLimits {
       overrides: this.#overrides,
       counters,
       bound,
+      formerlyExempt,
     });
   }
 

@@ -26,6 +26,7 @@ import {
   type Client,
   computeHoldMs,
   computeLaterHits,
+  isSampled,
   type ReplayRequest,
   type Traffic,
 } from './traffic.ts';
@@ -40,6 +41,8 @@ export interface ReplayInput {
   readonly overrides: ActiveOverrides;
   /** By counter key. `factor` is the result of `projectRate`, and `scale` makes up for clients that were not sampled. */
   readonly counters: ReadonlyMap<string, { activity: Activity; factor: number; scale: number }>;
+  /** The clients whose exemption the edit ends. Their shares include the limits of their requests' other descriptors. */
+  readonly formerlyExempt: ReadonlySet<Client>;
 }
 
 /** The shares of a client's requests that its limits reject, from 0 to 1. */
@@ -54,8 +57,15 @@ interface ClientState {
   exceeded: number;
   /** The fraction of a later hit that is not charged yet. */
   owedHits: number;
-  /** Whether each of its counters is in shadow mode, by key. */
-  readonly counters: Map<string, boolean>;
+  /** By key. */
+  readonly counters: Map<string, CounterUse>;
+}
+
+/** The requests of a client that reached one counter, and that the replay does not count as `rejected` or `exceeded`. */
+interface CounterUse {
+  readonly isShadow: boolean;
+  allowed: number;
+  within: number;
 }
 
 interface CounterState {
@@ -92,7 +102,7 @@ export class Replay {
     for (const [domain, { requiredKeys }] of input.ruleSet.domains) {
       const keys = (requiredKeys ?? [])
         .map(({ key }) => key)
-        .filter((key) => input.traffic.clients.some((client) => isSampledKey(client, domain, key)));
+        .filter((key) => isSampled(input.traffic, domain, key));
       const entries = ['', ...keys].map((key) => ({ key, value: '' }));
       if (keys.length > 0) this.#sampledKeys.set(domain, createDescriptor(entries));
     }
@@ -102,14 +112,15 @@ export class Replay {
   getShares(client: Client): Shares {
     const state = this.#clients.get(client);
     if (state === undefined) return { rejected: 0, exceeded: 0 };
-    const computeShare = (replayed: number, includesShadow: boolean): number => {
-      const keys = [...state.counters].filter(([, isShadow]) => includesShadow || !isShadow);
-      const excess = Math.max(0, ...keys.map(([key]) => this.#computeExcess(key)));
-      return excess + ((1 - excess) * replayed) / client.requests;
-    };
+    let [laterRejected, laterExceeded] = [0, 0];
+    for (const [key, { isShadow, allowed, within }] of state.counters) {
+      const excess = this.#computeExcess(key);
+      if (!isShadow) laterRejected = Math.max(laterRejected, excess * allowed);
+      laterExceeded = Math.max(laterExceeded, excess * within);
+    }
     return {
-      rejected: computeShare(state.rejected, false),
-      exceeded: computeShare(state.exceeded, true),
+      rejected: (state.rejected + laterRejected) / client.requests,
+      exceeded: (state.exceeded + laterExceeded) / client.requests,
     };
   }
 
@@ -158,16 +169,12 @@ export class Replay {
       const checks = decision.checks
         .filter((_, i) => decision.descriptors[i] === descriptors[index])
         .filter(hasCounter);
-      const isRejected =
-        decision.isRejectedForMissingKey ||
-        (!isAllowed && checks.some(({ code }) => code === Code.OVER_LIMIT));
-      state.rejected += Number(isRejected);
-      state.exceeded += Number(isRejected || checks.some(({ isShadowOver }) => isShadowOver));
+      const isWhole = this.#input.formerlyExempt.has(client);
+      countOutcome(state, isWhole ? decision.checks.filter(hasCounter) : checks, decision);
       if (isAllowed) state.owedHits += computeLaterHits(client);
       const laterHits = Math.trunc(state.owedHits);
       state.owedHits -= laterHits;
       for (const check of checks) {
-        state.counters.set(check.key, check.rule.shadowMode);
         if (!isConcurrencyWindow(check.limit.window)) this.#settle(check, laterHits);
         else if (isAllowed && check.appliedHits > 0) this.#hold(check, client);
       }
@@ -229,7 +236,17 @@ export class Replay {
   }
 }
 
-function isSampledKey(client: Client, domain: string, key: string): boolean {
-  const { weight, entries } = client.descriptor;
-  return client.domain === domain && weight > 1 && entries.some((entry) => entry.key === key);
+function countOutcome(state: ClientState, checks: readonly Check[], decision: Decision): void {
+  const isRejected =
+    decision.isRejectedForMissingKey ||
+    (decision.overallCode !== Code.OK && checks.some(({ code }) => code === Code.OVER_LIMIT));
+  const isExceeded = isRejected || checks.some(({ isShadowOver }) => isShadowOver);
+  state.rejected += Number(isRejected);
+  state.exceeded += Number(isExceeded);
+  for (const { key, rule } of checks) {
+    const use = state.counters.get(key) ?? { isShadow: !!rule?.shadowMode, allowed: 0, within: 0 };
+    use.allowed += Number(!isRejected);
+    use.within += Number(!isExceeded);
+    state.counters.set(key, use);
+  }
 }

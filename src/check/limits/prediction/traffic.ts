@@ -33,6 +33,8 @@ export interface CallGroup extends RateLimitRequest {
   readonly isAllowed: boolean;
   /** Since the start of the observation. `counts` and `inFlight` were read at the first time. */
   readonly timesMs: readonly DurationMs[];
+  /** Further descriptors, which are replayed with the request, but belong to no client. */
+  readonly context?: readonly Descriptor[];
 }
 
 /** One descriptor in one domain. */
@@ -59,7 +61,7 @@ export interface Client {
 
 export interface ReplayRequest extends RateLimitRequest {
   readonly atMs: DurationMs;
-  /** The client of each descriptor. */
+  /** The client of each descriptor, except for the group's `context`, which comes last. */
   readonly clients: readonly Client[];
 }
 
@@ -68,6 +70,7 @@ export interface Traffic {
   /** Sorted by time. */
   readonly requests: readonly ReplayRequest[];
   readonly clients: readonly Client[];
+  readonly groups: readonly CallGroup[];
 }
 
 /** Ignores the calls outside the observation. */
@@ -79,7 +82,7 @@ export function buildTraffic(groups: readonly CallGroup[], durationMs: DurationM
   const byId = new Map<string, Client>();
   const requests: ReplayRequest[] = [];
   for (const { atMs, group } of calls) {
-    const { domain, descriptors, hitsAddend } = group;
+    const { domain, descriptors, hitsAddend, context = [] } = group;
     const clients = descriptors.map((descriptor) => {
       // A request-supplied limit replaces the file's, so its requests have an outcome of their own.
       const id = `${domain} ${formatDescriptor(descriptor.entries)} ${JSON.stringify(descriptor.limit)}`;
@@ -95,11 +98,23 @@ export function buildTraffic(groups: readonly CallGroup[], durationMs: DurationM
       atMs,
       domain,
       hitsAddend,
-      descriptors: descriptors.filter(isRequest),
+      descriptors: [...descriptors.filter(isRequest), ...context],
       clients: clients.filter(isRequest),
     });
   }
-  return { durationMs, requests, clients: [...byId.values()] };
+  return { durationMs, requests, clients: [...byId.values()], groups };
+}
+
+/** Whether only some clients were sampled of a descriptor in the domain. With `key`, that descriptor must have the key. */
+export function isSampled({ groups }: Traffic, domain: string, key?: string): boolean {
+  return groups.some(
+    (group) =>
+      group.domain === domain &&
+      group.descriptors.some(
+        ({ weight, entries }) =>
+          weight > 1 && (key === undefined || entries.some((entry) => entry.key === key)),
+      ),
+  );
 }
 
 function createClient(domain: string, descriptor: SampledDescriptor, atMs: DurationMs): Client {

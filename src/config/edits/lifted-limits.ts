@@ -1,0 +1,41 @@
+/** Tells which limits of a request's other descriptors a rule lifts, with `replaces` or with `exempt`. */
+import type { Rule } from '../../core/rules/rule.ts';
+
+export function isExempt({ options }: Rule): boolean {
+  return options.isExemption === true;
+}
+
+export function liftsOthers(rule: Rule): boolean {
+  return isExempt(rule) || rule.replaces.length > 0;
+}
+
+/** What the rules of one descriptor lift together. */
+export class Lifting {
+  readonly isExempt: boolean;
+  /** The names in `replaces`, in file order. */
+  readonly names: readonly string[];
+
+  constructor(rules: readonly Rule[]) {
+    this.isExempt = rules.some(isExempt);
+    this.names = [...new Set(rules.flatMap(({ replaces }) => replaces))];
+  }
+
+  get isEmpty(): boolean {
+    return !this.isExempt && this.names.length === 0;
+  }
+
+  /** Equal for descriptors that lift the same limits. */
+  get id(): string {
+    return this.isExempt ? 'exempt' : JSON.stringify(this.names.toSorted());
+  }
+
+  lifts({ name, limit }: Rule): boolean {
+    return this.isExempt ? limit.capacity > 0 : this.names.includes(name);
+  }
+
+  /** Whether this lifts all that `other` does. `bans` has the names of the limits of 0, which only `replaces` lifts. */
+  covers(other: Lifting, bans: ReadonlySet<string>): boolean {
+    if (this.isExempt) return !other.names.some((name) => bans.has(name));
+    return !other.isExempt && other.names.every((name) => this.names.includes(name));
+  }
+}
