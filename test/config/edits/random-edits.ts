@@ -24,6 +24,7 @@ const EXAMPLES: Readonly<Record<string, readonly unknown[]>> = {
     DAILY,
     HOURLY,
     { unlimited: true },
+    { unlimited: true, replaces: [{ name: 'x' }] },
     { ...DAILY, name: 'x' },
     { ...DAILY, unit: 'month' },
     { ...DAILY, unit: 'week', calendar: true },
@@ -38,6 +39,7 @@ const EXAMPLES: Readonly<Record<string, readonly unknown[]>> = {
     ],
   ],
   concurrent: [1, 2].map((requests) => ({ requests, expires: '1m' })),
+  exempt: [true],
   expires: ['1m', '2m'],
   metadata: [{ a: true }, { a: false }, { b: 1 }],
   plans: [{ pro: 5 }, { pro: 6 }],
@@ -97,7 +99,14 @@ export class EditGenerator {
 
   #createDescriptor(depth: number): Tree {
     const matcher = this.#pick(['value', 'value', 'value', 'values', 'cidr', '']);
-    const limit = this.#pick(['rate_limit', 'rate_limit', 'rate_limits', 'concurrent', '']);
+    const limit = this.#pick([
+      'rate_limit',
+      'rate_limit',
+      'rate_limits',
+      'concurrent',
+      'exempt',
+      '',
+    ]);
     const isParent = depth === 0 && this.#pick([true, false, false]);
     return {
       key: 'k',
