@@ -91,10 +91,12 @@ export async function observeEdit(edit: Edit, server: Server): Promise<EditPredi
   const { changed } = edit;
   const { domains } = changed;
   if (domains.length === 0 || edit.durationMs === 0) return null;
-  const isShort = changed.all.every(({ old, next }) =>
-    [...old, ...next].every(
-      ({ limit }) => Math.max(computeMemoryMs(limit), limit.lockoutMs) <= SHORT_OBSERVATION_MS,
-    ),
+  const limits = [
+    ...changed.all.flatMap(({ old, next }) => [...old, ...next]),
+    ...changed.restored,
+  ];
+  const isShort = limits.every(
+    ({ limit }) => Math.max(computeMemoryMs(limit), limit.lockoutMs) <= SHORT_OBSERVATION_MS,
   );
   const durationMs = edit.durationMs ?? (isShort ? SHORT_OBSERVATION_MS : LONG_OBSERVATION_MS);
   try {

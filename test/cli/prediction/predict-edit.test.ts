@@ -137,6 +137,13 @@ test.each([
   ['a longer lockout', '9/s -> 5/s block_for: 11s', null, 60],
   ['a longer window in either version', '9/m -> 5/s', null, 60],
   ['a longer window in one of the rules', '9/s -> 5/s; ip 5/m', null, 60],
+  [
+    'a longer window that is no longer lifted',
+    'ip 5/m; { key: a, exempt: true } -> ip 5/m',
+    null,
+    60,
+  ],
+  ['a longer window that is newly lifted', 'ip 5/m -> ip 5/m; { key: a, exempt: true }', null, 10],
   ['--for 0', CUT, 0, undefined],
   ['no change', '9/s -> 9/s', null, undefined],
 ])('the length of the observation for %s', async (_, edit, durationMs, seconds) => {
