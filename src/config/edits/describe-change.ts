@@ -146,11 +146,11 @@ function describeLifting({ old, next }: Versions): string {
     return names.length === 0 ? '' : `. ${verb} ${names.join(', ')}`;
   };
   const added = describe('Now replaces', new Lifting(next.limits), before);
-  const isEnded = before.isExempt || (old.limits.length === 0 && !before.isEmpty && after.isEmpty);
-  return (
-    added +
-    (isEnded ? '. The other limits apply again' : describe('No longer replaces', before, after))
-  );
+  if (before.isExempt && !after.isEmpty)
+    return `${added}. Limits that it does not replace apply again`;
+  if (old.limits.length === 0 && !before.isEmpty && after.isEmpty)
+    return '. The other limits apply again';
+  return added + describe('No longer replaces', before, after);
 }
 
 function describeCounters({ old, next }: Versions, resetCause: string | null): string {
