@@ -5,6 +5,7 @@ import { parseLimits, parseUnchunked } from '../../src/config/parse-limits.ts';
 import type { ParsedLimits } from '../../src/config/parsed-limits.ts';
 import { formatProblem, sortByPosition } from '../../src/config/problem.ts';
 import { UNCHUNKED_LENGTH_MAX } from '../../src/config/size-limits.ts';
+import { testRounds } from '../support/runner/rounds.ts';
 import { fc } from '../support/seeded.ts';
 
 /** Enough top-level descriptors for several chunks and a remainder. */
@@ -64,14 +65,14 @@ describe('a valid file parsed in chunks', () => {
     expect(chunked).toStrictEqual(parseUnchunked('f', text));
   });
 
-  test('gives the same result for any mix of styles', { tags: 'slow' }, () => {
+  testRounds('gives the same result for any mix of styles', { short: 2, long: 15 }, (numRuns) => {
     const picks = fc.array(fc.nat({ max: SHAPES.length - 1 }), { minLength: 1, maxLength: 20 });
     fc.assert(
       fc.property(picks, (pattern) => {
         const text = `domain: d\ndescriptors:\n${body((i) => pattern[i % pattern.length] as number)}`;
         expect(parseInSmallChunks('f', text)).toEqual(parseUnchunked('f', text));
       }),
-      { numRuns: 15 },
+      { numRuns },
     );
   });
 });

@@ -1,5 +1,5 @@
 /** Compares calendar windows with the local dates of their time zones. */
-import { describe, expect, it, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import {
   Calendar,
@@ -7,6 +7,7 @@ import {
   EPOCH_CALENDAR,
   WEEKDAYS,
 } from '../../../src/core/rules/window.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { createDateFormatter, getWindowLabel } from '../../support/wall-calendar.ts';
 
@@ -32,10 +33,12 @@ const time = fc.oneof(
     .map(([edge, offset]) => edge + offset),
 );
 
+const ROUNDS = { short: 30, long: 1000 };
+
 describe.each(['Europe/Berlin', 'America/New_York', 'Australia/Lord_Howe', 'UTC'])(
   '%s',
   (timeZone) => {
-    it('has windows that match its local days, weeks, months and years', { tags: 'slow' }, () => {
+    testRounds('has windows that match its days, weeks, months and years', ROUNDS, (numRuns) => {
       const toLocalDate = createDateFormatter(timeZone);
       const unit = fc.constantFrom(Unit.DAY, Unit.WEEK, Unit.MONTH, Unit.YEAR);
       fc.assert(
@@ -49,7 +52,7 @@ describe.each(['Europe/Berlin', 'America/New_York', 'Australia/Lord_Howe', 'UTC'
           expect([before, after]).toEqual([window.findStart(start - 1), window.findEnd(end)]);
           expect(end - start).toBeGreaterThanOrEqual(window.lengthMs);
         }),
-        { numRuns: 1000 },
+        { numRuns },
       );
     });
   },

@@ -90,7 +90,7 @@ function createRandom(seed: number): (below: number) => number {
   };
 }
 
-test('finds the same most specific network as Node for 2,000 addresses', { tags: 'slow' }, () => {
+testRounds('finds the same longest prefix as Node', { short: 100, long: 2000 }, (size) => {
   const next = createRandom(deriveSeed(7));
   const ipv4 = () => `10.${next(16)}.${next(16)}.${next(256)}`;
   const ipv6 = () => `2001:db8:${next(16)}:${next(16)}::${next(65_536).toString(16)}`;
@@ -107,7 +107,7 @@ test('finds the same most specific network as Node for 2,000 addresses', { tags:
     table.add(network, formatNetwork(network));
   }
   let found = 0;
-  for (let count = 0; count < 2000; count++) {
+  for (let count = 0; count < size; count++) {
     const address = count % 2 === 0 ? ipv4() : ipv6();
     const family = isIP(address) === 4 ? 'ipv4' : 'ipv6';
     const containing = [...networks].filter(([, { list }]) =>
@@ -118,6 +118,6 @@ test('finds the same most specific network as Node for 2,000 addresses', { tags:
     expect(table.find(address), address).toBe(expected);
     if (expected !== null) found += 1;
   }
-  expect(found).toBeGreaterThan(500);
-  expect(found).toBeLessThan(1900);
+  expect(found).toBeGreaterThan(0.25 * size);
+  expect(found).toBeLessThan(0.95 * size);
 });

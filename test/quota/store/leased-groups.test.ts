@@ -11,6 +11,7 @@ import {
 } from '../../../src/limiter/counter-store.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
 import { buildGroup, charge, type TestCharge } from '../../contract/charges.ts';
+import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { createLessee, LeasedFleet, type LeasedReplica } from './leased-fleet.ts';
 
@@ -323,50 +324,54 @@ class SingleStoreModel {
   }
 }
 
-test('any sequence of groups leaves the same counts as a single store', {
-  tags: 'slow',
-}, async () => {
-  const arbitraryCharge = fc.record({
-    key: fc.constantFrom<Key>('p', 'q', 'x', 'y'),
-    hits: fc.integer({ min: 0, max: 4 }),
-    isRefund: fc.integer({ min: 0, max: 4 }).map((roll) => roll === 0),
-    isBinding: fc.boolean(),
-  });
-  const arbitraryGroup = fc.oneof(
-    fc.record({
-      charges: fc.array(arbitraryCharge, { minLength: 1, maxLength: 4 }),
-      policy: fc.constant(ALL),
-    }),
-    fc.record({
-      charges: fc.uniqueArray(arbitraryCharge, {
-        minLength: 1,
-        maxLength: 4,
-        selector: ({ key }) => key,
+const ROUNDS = { short: 30, long: 300 };
+
+testRounds(
+  'any sequence of groups leaves the counts of a single store',
+  ROUNDS,
+  async (numRuns) => {
+    const arbitraryCharge = fc.record({
+      key: fc.constantFrom<Key>('p', 'q', 'x', 'y'),
+      hits: fc.integer({ min: 0, max: 4 }),
+      isRefund: fc.integer({ min: 0, max: 4 }).map((roll) => roll === 0),
+      isBinding: fc.boolean(),
+    });
+    const arbitraryGroup = fc.oneof(
+      fc.record({
+        charges: fc.array(arbitraryCharge, { minLength: 1, maxLength: 4 }),
+        policy: fc.constant(ALL),
       }),
-      policy: fc.constantFrom(STOP_WHEN_OVER, ALL_OR_NOTHING),
-    }),
-  );
-  await fc.assert(
-    fc.asyncProperty(fc.array(arbitraryGroup, { minLength: 1, maxLength: 8 }), async (groups) => {
-      const { replica } = createWithFullShares({ p: LIMITS.p, q: LIMITS.q });
-      const model = new SingleStoreModel();
-      for (const { charges, policy } of groups) {
-        const built = charges.map((spec) => {
-          const isLeased = spec.key === 'p' || spec.key === 'q';
-          return charge({ ...spec, unit, limit: LIMITS[spec.key], isLeased });
-        });
-        const isRejected = model.decide(built, policy);
-        const result = await decide(replica, buildGroup(built, { policy }));
-        expect(result.failure).toBe(null);
-        expect(result.charges.some(isOver)).toBe(isRejected);
-        for (const key of ['p', 'q'] as const) {
-          expect(await peek(replica, leased(key, LIMITS[key]))).toBe(model.counts[key]);
+      fc.record({
+        charges: fc.uniqueArray(arbitraryCharge, {
+          minLength: 1,
+          maxLength: 4,
+          selector: ({ key }) => key,
+        }),
+        policy: fc.constantFrom(STOP_WHEN_OVER, ALL_OR_NOTHING),
+      }),
+    );
+    await fc.assert(
+      fc.asyncProperty(fc.array(arbitraryGroup, { minLength: 1, maxLength: 8 }), async (groups) => {
+        const { replica } = createWithFullShares({ p: LIMITS.p, q: LIMITS.q });
+        const model = new SingleStoreModel();
+        for (const { charges, policy } of groups) {
+          const built = charges.map((spec) => {
+            const isLeased = spec.key === 'p' || spec.key === 'q';
+            return charge({ ...spec, unit, limit: LIMITS[spec.key], isLeased });
+          });
+          const isRejected = model.decide(built, policy);
+          const result = await decide(replica, buildGroup(built, { policy }));
+          expect(result.failure).toBe(null);
+          expect(result.charges.some(isOver)).toBe(isRejected);
+          for (const key of ['p', 'q'] as const) {
+            expect(await peek(replica, leased(key, LIMITS[key]))).toBe(model.counts[key]);
+          }
+          for (const key of ['x', 'y'] as const) {
+            expect(await peek(replica, plain(key, LIMITS[key]))).toBe(model.counts[key]);
+          }
         }
-        for (const key of ['x', 'y'] as const) {
-          expect(await peek(replica, plain(key, LIMITS[key]))).toBe(model.counts[key]);
-        }
-      }
-    }),
-    { numRuns: 300 },
-  );
-});
+      }),
+      { numRuns },
+    );
+  },
+);
