@@ -17,7 +17,13 @@ import {
 } from './describe-change.ts';
 import { PairSearch, PairSet } from './pair-search.ts';
 import { type Match, SampleMatcher } from './sample-matcher.ts';
-import { type CompiledDomain, type Domains, type Entries, listSamples } from './samples.ts';
+import {
+  type CompiledDomain,
+  type Domains,
+  type Entries,
+  listSamples,
+  type RuleSample,
+} from './samples.ts';
 
 const UNKNOWN_EFFECT =
   'the rules differ, and requests that match several of them may change in ways that are not listed';
@@ -144,14 +150,7 @@ export class DomainComparison {
   }
 
   *#compareAll(): Generator<SampleComparison | null> {
-    for (const { rule, entries, isNew, isKept } of listSamples(this.#old, this.#next)) {
-      const versions = this.#match(entries);
-      const isRepeat = isKept && this.#isRepeat(versions);
-      const sample = this.#compare(rule, versions, isNew);
-      // All values of a list share its labels, so the first value's line stands for the others.
-      const isCovered = isRepeat && sample.affects === 'labels' && sample.changes.length === 1;
-      yield isCovered ? { ...sample, changes: [], isUnchanged: true } : sample;
-    }
+    for (const sample of listSamples(this.#old, this.#next)) yield this.#compareSample(sample);
     const search = new PairSearch(this.#matchers);
     const literalStars: Versions[] = [];
     for (const pair of search.run()) {
@@ -166,6 +165,15 @@ export class DomainComparison {
       yield this.#describeDomain(UNKNOWN_EFFECT, 'unknown');
     else if (search.hasUnlistedExemptions) yield this.#describeDomain(UNKNOWN_EFFECT, 'labels');
     if (!this.#hasChanges) yield* this.#compareLiteralStars(literalStars);
+  }
+
+  #compareSample({ rule, entries, isNew, isKept }: RuleSample): SampleComparison {
+    const versions = this.#match(entries);
+    const isRepeat = isKept && this.#isRepeat(versions);
+    const sample = this.#compare(rule, versions, isNew);
+    // All values of a list share its labels, so the first value's line stands for the others.
+    const isCovered = isRepeat && sample.affects === 'labels' && sample.changes.length === 1;
+    return isCovered ? { ...sample, changes: [], isUnchanged: true } : sample;
   }
 
   *#compareLiteralStars(requests: readonly Versions[]): Generator<SampleComparison | null> {

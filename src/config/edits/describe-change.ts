@@ -141,16 +141,17 @@ function describeLimits(
 function describeLifting({ old, next }: Versions): string {
   const [before, after] = [new Lifting(old.rules), new Lifting(next.rules)];
   if (after.isExempt) return '';
-  const describe = (verb: string, own: Lifting, other: Lifting): string => {
-    const names = own.names.filter((name) => !other.names.includes(name));
-    return names.length === 0 ? '' : `. ${verb} ${names.join(', ')}`;
-  };
-  const added = describe('Now replaces', new Lifting(next.limits), before);
+  const added = describeExtraNames('Now replaces', new Lifting(next.limits), before);
   if (before.isExempt && !after.isEmpty)
     return `${added}. Limits that it does not replace apply again`;
   if (old.limits.length === 0 && !before.isEmpty && after.isEmpty)
     return '. The other limits apply again';
-  return added + describe('No longer replaces', before, after);
+  return added + describeExtraNames('No longer replaces', before, after);
+}
+
+function describeExtraNames(verb: string, own: Lifting, other: Lifting): string {
+  const names = own.names.filter((name) => !other.names.includes(name));
+  return names.length === 0 ? '' : `. ${verb} ${names.join(', ')}`;
 }
 
 function describeCounters({ old, next }: Versions, resetCause: string | null): string {

@@ -163,11 +163,7 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
   const pairs = pairLimits(sample.old, sample.next);
   const resized = pairs.filter(([old, next]) => formatSize(old) !== formatSize(next));
   return (resized.length > 0 ? resized : pairs).flatMap(([old, next]): EditedLimit[] => {
-    if (next === undefined) {
-      // The judge would take an unblocked address for a change of the whole blocklist.
-      const isUnblocked = old?.limit.capacity === 0 && sample.entries.some(isListedAddress);
-      return isUnblocked ? [] : [describeRemoved(old as Rule, sample, rules)];
-    }
+    if (next === undefined) return describeRemoved(old as Rule, sample, rules);
     const isAdded = old?.descriptorPath !== next.descriptorPath;
     const isGone = change.change === 'gone';
     const removed = isAdded && (isGone || fallsToDefault(sample, old, next)) ? old : undefined;
@@ -213,17 +209,21 @@ function describeRemoved(
   old: Rule,
   { entries, next }: SampleComparison,
   rules: DomainRules,
-): EditedLimit {
+): EditedLimit[] {
+  // The judge would take an unblocked address for a change of the whole blocklist.
+  if (old.limit.capacity === 0 && entries.some(isListedAddress)) return [];
   // Lifting a ban, or dropping a limit in shadow mode, takes no protection away.
   const previous = findEnforcedSize(old);
   const isLost = next.length === 0 && !!previous?.capacity && !isDeclared(entries, rules);
-  return {
-    rule: old.path,
-    name: formatLimitName(old),
-    change: `went from ${formatSize(old)} to no limit`,
-    previous,
-    ...(isLost && { unlimited: toPatterns(entries, old) }),
-  };
+  return [
+    {
+      rule: old.path,
+      name: formatLimitName(old),
+      change: `went from ${formatSize(old)} to no limit`,
+      previous,
+      ...(isLost && { unlimited: toPatterns(entries, old) }),
+    },
+  ];
 }
 
 /** Whether the file has a descriptor for the request, which says that it is meant to have no limit. */
