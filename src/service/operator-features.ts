@@ -62,7 +62,7 @@ export function attachOperatorFeatures(
   const { audit } = deps.events;
   addDurabilitySources(telemetry, stores, rules, usage);
   const rejectedClients = new RejectedClients(telemetry, monotonicNow);
-  const sampler = createDecisionSampler(settings, logger);
+  const sampler = createDecisionSampler(settings, logger, rules);
   const traffic = new TrafficRecorder();
   // `connect` sets this. Resets and credits arrive only after the service has started.
   let followResets: ReturnType<typeof createResetFollower> | undefined;

@@ -9,7 +9,7 @@ import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import type { ValueHasher } from '../../core/rules/key-format.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { type Descriptor, getPrintableValue, measureEntries } from '../../core/rules/request.ts';
-import { getListedPath } from '../../core/rules/rule.ts';
+import { getListedPath, type Rule } from '../../core/rules/rule.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { Code } from '../../core/verdict/response.ts';
@@ -17,6 +17,7 @@ import type { DecisionFailure } from '../../limiter/decide.ts';
 import type { Decision } from '../../limiter/decision.ts';
 import type { DecisionObserver } from '../../limiter/limiter.ts';
 import type { ClientLog } from '../../limiter/rejections.ts';
+import type { RuleSource } from '../../limiter/rule-source.ts';
 import { monotonicNow, TurnClock, wallNow } from '../../runtime/clocks.ts';
 import { Poller } from '../../runtime/poller.ts';
 import type {
@@ -29,6 +30,7 @@ import type {
 import { ClientRates, toSampledEntries } from './client-rates.ts';
 import { RejectionTable } from './rejection-table.ts';
 import { RequestCapture } from './request-capture.ts';
+import { hasUnmatchedDescriptor } from './unmatched-filter.ts';
 import { UnmatchedLog } from './unmatched-log.ts';
 
 /** Sampling stops after this long without a poll. */
@@ -44,6 +46,8 @@ const POLLS_PER_SECOND = 2;
 /** `dropped` is the number of decisions that were not logged since the previous call. */
 export type DecisionLog = (decision: SampledDecision, dropped: number) => void;
 
+type Rules = Pick<RuleSource, 'current'>;
+
 export class DecisionSampler implements DecisionObserver, ClientLog {
   onDecision: DecisionObserver['onDecision'] = null;
   readonly unmatched = new UnmatchedLog(monotonicNow);
@@ -54,6 +58,7 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
   readonly #logRefiller: Poller;
   readonly #log: DecisionLog | null;
   readonly #hashValue: ValueHasher | null;
+  readonly #rules: Rules;
   #tails: ReadonlyMap<string, Tail | RequestCapture> = new Map();
   /** The values of `#tails` as an array, for the request path. */
   #tailList: readonly (Tail | RequestCapture)[] = [];
@@ -63,7 +68,13 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
    * `log` receives up to `perSecond` decisions per second, even if no client polls. `hashValue` is null if descriptor
    * values are not hashed.
    */
-  constructor(log: DecisionLog | null, perSecond: number, hashValue: ValueHasher | null = null) {
+  constructor(
+    log: DecisionLog | null,
+    perSecond: number,
+    hashValue: ValueHasher | null = null,
+    rules: Rules = { current: null },
+  ) {
+    this.#rules = rules;
     this.#log = log;
     this.#hashValue = hashValue;
     this.rejections = new RejectionTable(new TurnClock(wallNow).now, hashValue);
@@ -149,10 +160,10 @@ export class DecisionSampler implements DecisionObserver, ClientLog {
   readonly #sample = (decision: Decision, failure: DecisionFailure | null): void => {
     for (const tail of this.#tailList) {
       if (tail instanceof RequestCapture) tail.record(decision);
-      else if (tail.tryAccept(decision))
+      else if (tail.tryAccept(decision, this.#rules))
         tail.add(toSampledDecision(decision, failure, this.#hashValue));
     }
-    if (this.#logTail?.tryAccept(decision) !== true) return;
+    if (this.#logTail?.tryAccept(decision, this.#rules) !== true) return;
     this.#log?.(
       toSampledDecision(decision, failure, this.#hashValue),
       this.#logTail.take().leftOut,
@@ -191,8 +202,8 @@ class Tail {
     this.#characters += measureEntries(decision.counters);
   }
 
-  tryAccept(decision: Decision): boolean {
-    if (!matchesFilter(decision, this.#filter)) return false;
+  tryAccept(decision: Decision, rules: Rules): boolean {
+    if (!matchesFilter(decision, this.#filter, rules)) return false;
     if (this.#sampleBudget <= 0 || this.#characters >= TAIL_CHARACTERS_MAX) {
       this.#dropped += 1;
       return false;
@@ -202,13 +213,17 @@ class Tail {
   }
 }
 
-function matchesFilter(decision: Decision, { domain, entries, only }: TailFilter): boolean {
-  const { request, statuses, overallCode, isDegraded, failure } = decision;
+function matchesFilter(
+  decision: Decision,
+  { domain, entries, only }: TailFilter,
+  rules: Rules,
+): boolean {
+  const { request, overallCode, isDegraded, failure } = decision;
   if (domain !== '' && request.domain !== domain) return false;
   if (only === 'over' && overallCode !== Code.OVER_LIMIT) return false;
   if (only === 'shadowed' && !decision.isShadowed) return false;
   if (only === 'degraded' && !isDegraded && failure === null) return false;
-  if (only === 'unmatched' && !statuses.some(({ rule }) => rule === null)) return false;
+  if (only === 'unmatched' && !hasUnmatchedDescriptor(decision, rules.current)) return false;
   if (entries.length === 0) return true;
   return request.descriptors.some((descriptor) =>
     entries.every(({ key, value }) =>
@@ -260,21 +275,27 @@ function toSampledCounter(
   check: Check,
   hashValue: ValueHasher | null,
 ): SampledCounter {
-  const { rule, code, isShadowOver, hasNoReading, degraded } = check;
+  const { rule, code, isShadowOver, hasNoReading, degraded, liftedBy } = check;
   const isCounted = rule !== null && !rule.unlimited;
   return {
     entries: toSampledEntries(descriptor.entries, hashValue),
     rule: rule === null ? '' : getListedPath(rule),
     name: rule?.name ?? '',
     displayName: rule === null ? '' : formatLimitName(rule),
-    allows: isCounted ? formatRuleLimit(rule) : rule === null ? '' : 'unlimited',
+    allows: rule === null ? '' : formatAllowance(rule),
     capacity: isCounted ? rule.limit.capacity : 0,
     used: isCounted ? computeUsage(check) : 0,
     isOver: code === Code.OVER_LIMIT || isShadowOver,
     isTrial: rule?.shadowMode === true,
     ...(rule?.isFromRequest === true && { isFromRequest: true }),
+    ...(liftedBy !== null && { liftedBy }),
     degraded: degraded ?? (hasNoReading ? 'store' : ''),
   };
+}
+
+function formatAllowance(rule: Rule): string {
+  if (rule.options.isExemption) return 'exempt';
+  return rule.unlimited ? 'unlimited' : formatRuleLimit(rule);
 }
 
 function computeUsage({ isKnownOver, limit, hits, before, after }: Check): number {

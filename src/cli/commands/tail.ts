@@ -1,6 +1,6 @@
 import type { JsonValue } from '@bufbuild/protobuf';
 import { timestampDate } from '@bufbuild/protobuf/wkt';
-import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
+import { formatTarget, getLimitName, isUncounted } from '../../core/rules/limit-name.ts';
 import type { Counter, Decision, TailResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { pause } from '../../runtime/waits.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
@@ -150,12 +150,15 @@ function formatLimit(counter: Counter): string {
   const { allows, used = 0, unknown, isOver, fromRequest } = counter;
   if (allows === '' && isOver) return 'a required key is missing, or the limits file is invalid';
   if (allows === '') return 'no limit';
+  if (isUncounted(counter)) return `${getLimitName(counter)}: ${allows}`;
   const limit = fromRequest ? `${allows} from the request` : allows;
   const usage = unknown === '' ? `${used} of ${limit}` : `${limit}, degraded: ${unknown}`;
   return `${getLimitName(counter)}: ${usage}`;
 }
 
-function rankCounter({ used = 0, capacity, isOver, allows }: Counter): number {
-  if (allows === '') return isOver ? 0 : -1;
+function rankCounter(counter: Counter): number {
+  const { used = 0, capacity, isOver, allows } = counter;
+  if (allows === '') return isOver ? 0 : -3;
+  if (isUncounted(counter)) return allows === 'exempt' ? -1 : -2;
   return (isOver ? 1000 : 0) + (capacity === 0 ? 0 : used / capacity);
 }

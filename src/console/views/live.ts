@@ -2,7 +2,7 @@ import { timestampMs } from '@bufbuild/protobuf/wkt';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { createInvalidError } from '../../core/operation-error.ts';
-import { getLimitName } from '../../core/rules/limit-name.ts';
+import { getLimitName, isUncounted } from '../../core/rules/limit-name.ts';
 import {
   describeInvalidDescriptor,
   formatDescriptor,
@@ -204,10 +204,13 @@ function describeDecidingLimit({ counters }: Decision): string {
   const counter =
     counters.find(({ isOver, isTrial }) => isOver && !isTrial) ??
     counters.find(({ isOver }) => isOver) ??
-    counters.find(({ allows }) => allows !== '');
+    counters.find((other) => other.allows !== '' && !isUncounted(other)) ??
+    counters.find(({ allows }) => allows === 'exempt') ??
+    counters.find(isUncounted);
   if (counter === undefined) return 'No limit';
   const { allows, used = 0, unknown, isBlocked, capacity } = counter;
   if (allows === '') return 'A required key is missing, or the limits file is invalid';
+  if (isUncounted(counter)) return `${getLimitName(counter)}: ${allows}`;
   if (isBlocked || capacity === 0) return 'Blocked';
   const usage =
     unknown === ''

@@ -42,6 +42,14 @@ export function getLimitName(limit: {
   return limit.displayName || limit.name || shortenNames(limit.target?.rule ?? '');
 }
 
+/** Whether a counter in live traffic is that of an unlimited or exempt rule. An unlimited plan is counted, and has a capacity. */
+export function isUncounted(counter: {
+  readonly allows: string;
+  readonly capacity: number;
+}): boolean {
+  return counter.capacity === 0 && (counter.allows === 'unlimited' || counter.allows === 'exempt');
+}
+
 /** For example `shop user=ann`. */
 export function formatTarget(
   target: { domain?: string; entries?: readonly Entry[]; rule?: string } = {},

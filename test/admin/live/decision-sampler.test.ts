@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { DecisionSampler } from '../../../src/admin/live/decision-sampler.ts';
 import type { TailFilter } from '../../../src/admin/replica/live.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
@@ -102,4 +102,52 @@ test('shows the current count for a zero-hit check, even if it is rejected', () 
     ['ok', 2],
     ['over_limit', 2],
   ]);
+});
+
+describe.each([
+  { body: 'exempt: true', allows: 'exempt', liftedBy: 'exempt' },
+  {
+    body: 'rate_limit: { unlimited: true, replaces: [{ name: anonymous }] }',
+    allows: 'unlimited',
+    liftedBy: 'replaces',
+  },
+])('with $body', ({ body, allows, liftedBy }) => {
+  const flat = parseTestDescriptors(`domain: d
+descriptors:
+  - { key: role, value: admin, ${body} }
+  - { key: user, rate_limit: { unit: day, requests_per_unit: 9, replaces: [{ name: anonymous }] } }
+  - { key: client, rate_limit: { name: anonymous, unit: day, requests_per_unit: 9 } }
+  - { key: route, value: cart, rate_limit: { unit: day, requests_per_unit: 9 } }
+  - { key: route, value: health, ${body} }
+  - { key: ip, cidr: [10.0.0.0/8], ${body} }
+  - { key: ip, cidr: [192.0.2.66], rate_limit: { unit: day, requests_per_unit: 0 } }
+`);
+  const descriptors = [...flat, { key: 'team', children: flat.slice(0, 1) }];
+
+  function sample(text: string, only: TailFilter['only']) {
+    const sampler = new DecisionSampler(null, 0, null, { current: createWorld(descriptors).rules });
+    const tails = { x: { ...ALL, only } };
+    sampler.poll({ tails });
+    createWorld(descriptors, { decisionObserver: sampler }).ask(text);
+    return sampler.poll({ tails }).decisions['x'] ?? [];
+  }
+
+  test('records the exemption and the limits that it lifts', () => {
+    expect(sample('client=a + ip=10.1.2.3', '')).toMatchObject([
+      { counters: [{ allows: '', liftedBy }, { allows }] },
+    ]);
+  });
+
+  test.each([
+    ['client=a + ip=10.1.2.3', 0],
+    ['user=ann + client=a + ip=192.0.2.7', 0],
+    ['client=a + team=a,role=guest', 0],
+    ['usr=ann + client=a + ip=10.1.2.3', 1],
+    ['client=a + route=crat', 1],
+    ['client=a + remote_address=192.0.2.7', 1],
+    ['client=a + team=a', 1],
+    ['ip=192.0.2.7', 1],
+  ])('the filter for unmatched requests lists %s %i times', (text, count) => {
+    expect(sample(text, 'unmatched')).toHaveLength(count);
+  });
 });

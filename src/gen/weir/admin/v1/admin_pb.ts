@@ -440,7 +440,8 @@ export type Counter = Message<"weir.admin.v1.Counter"> & {
   name: string;
 
   /**
-   * The effective limit, including overrides, such as `1000/hour` or `20 at once`.
+   * The effective limit, including overrides, such as `1000/hour` or `20 at once`. Tail responses also have `unlimited`
+   * and `exempt`, and an empty text if no rule matches or another rule lifts the limit.
    *
    * @generated from field: string allows = 3;
    */
@@ -1213,7 +1214,7 @@ export type TailRequest = Message<"weir.admin.v1.TailRequest"> & {
   target?: Target | undefined;
 
   /**
-   * Filters by outcome: `over` (rejected), `unmatched` (a descriptor matches no rule), `degraded` (decided without the
+   * Filters by outcome: `over` (rejected), `unmatched` (as in `weir tail --unmatched`), `degraded` (decided without the
    * shared counters) or `shadowed` (allowed only because of shadow mode). Empty selects all outcomes.
    *
    * @generated from field: string only = 3;
