@@ -1,5 +1,6 @@
 /** The forms in which Envoy's `remote_address` and `masked_remote_address` actions send a client's address. */
 import { formatNetwork, type Network, parseNetwork } from './rules/networks.ts';
+import type { Entry } from './rules/request.ts';
 
 export const ADDRESS_KEY = 'remote_address';
 export const MASKED_KEY = 'masked_remote_address';
@@ -29,6 +30,14 @@ export function formatMasked(network: Network, length?: number): string {
 /** Returns the value of `remote_address`. */
 export function formatAddress({ address }: Network): string {
   return formatMasked({ address, bits: 128 }).replace(/\/.*/, '');
+}
+
+/** Returns the entries that both actions send. For a network, `remote_address` has its first address. */
+export function listAddressEntries(network: Network): Entry[] {
+  return [
+    { key: ADDRESS_KEY, value: formatAddress(network) },
+    { key: MASKED_KEY, value: formatMasked(network) },
+  ];
 }
 
 /** Whether `value` is a network in Envoy's form that contains the address. */

@@ -9,6 +9,7 @@ import {
 } from '../../core/envoy-addresses.ts';
 import { OperationError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { isExemptingRule } from '../../core/rules/lifting-rules.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
@@ -67,7 +68,9 @@ async function findDescriptors(
     if (visited % NODES_PER_STEP === 0) await pace();
     if (node.rule === null || used < usedMax) continue;
     if (used > usedMax && typeof sought !== 'string') [paths, usedMax] = [[], used];
-    if (paths.length <= DESCRIPTORS_MAX) paths.push(entries);
+    // An exemption comes first, because the client's other limits may not apply.
+    if (paths.length <= DESCRIPTORS_MAX)
+      paths.splice(isExemptingRule(node.rule) ? 0 : paths.length, 0, entries);
     // Only a search for entries can find better matches later.
     else if (typeof sought === 'string') break;
   }
@@ -102,7 +105,7 @@ export async function addSuggestions(
   if (texts.length === 0) return error;
   const examples = texts.slice(0, SUGGESTIONS_MAX).join("' or '");
   const advice = texts.includes(formatDescriptor(entries))
-    ? 'its rule is unlimited, so change the limits file'
+    ? 'its rule is unlimited or exempt, so change the limits file'
     : `use all keys of a rule in order, such as '${examples}'${isBlock ? suggestValueBlock(entries, found) : ''}`;
   return new OperationError(error.code, `${error.message}: ${advice}`);
 }

@@ -54,6 +54,7 @@ import { describeMeterScope } from './customers/customer-meters.ts';
 import { describeMissingLimit } from './customers/customer-target.ts';
 import { addSuggestions } from './descriptor-search.ts';
 import { getCallerDomains, mayUseDomain } from './domain-access.ts';
+import { warnAboutExemptOverride } from './exemption-warnings.ts';
 import { ENTRIES_PER_REQUEST_MAX, recordChanges } from './history.ts';
 import { describeLockouts } from './lockout-notes.ts';
 import {
@@ -196,7 +197,11 @@ async function setOverride(
     const impact = [...describeImpact(added, context), ...(descriptorTexts[index] ?? [])];
     return create(SetOverrideResponseSchema, {
       effects: [...impact, ...matchNotes, ...notes, ...historyWarnings, outcome],
-      warnings: [...warnings, ...warnAboutBlock(context, added)],
+      warnings: [
+        ...warnings,
+        ...warnAboutBlock(context, added),
+        ...warnAboutExemptOverride(set?.domains.get(added.domain), added.what),
+      ],
       until,
     });
   });

@@ -28,7 +28,11 @@ export async function findDescriptorByValue(
   const isAddress = parseNetwork(value) !== null;
   const [best, ...others] = descriptors
     .filter(({ descriptor, isPartial }) => !isPartial && descriptor.includes('='))
-    .map((found) => ({ text: found.descriptor, evidence: weighEvidence(found, isAddress) }))
+    .map((found) => ({
+      text: found.descriptor,
+      isCounted: found.counters.length > 0,
+      evidence: weighEvidence(found, isAddress),
+    }))
     .filter(({ evidence }) => evidence > Evidence.NONE)
     .toSorted((a, b) => b.evidence - a.evidence);
   const { printError } = context.output;
@@ -37,8 +41,10 @@ export async function findDescriptorByValue(
     return null;
   }
   printError(`'${value}' is a value, so this explains ${best.text}.`);
-  for (const { text } of others.slice(0, ALTERNATIVES_SHOWN_MAX))
-    printError(`It is also counted as ${text}.`);
+  for (const { text, isCounted } of others.slice(0, ALTERNATIVES_SHOWN_MAX))
+    printError(
+      `It ${isCounted && best.isCounted ? 'is also counted as' : 'also matches'} ${text}.`,
+    );
   return best.text;
 }
 

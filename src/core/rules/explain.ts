@@ -5,6 +5,7 @@
 import { extractCostEntry } from './cost-entry.ts';
 import type { DomainRules } from './domain-rules.ts';
 import { type CostTreatment, explainCosts } from './explain-costs.ts';
+import { findCompanionRules } from './lifting-rules.ts';
 import { type Descriptor, type Entry, getPrintableValue } from './request.ts';
 import type { Rule } from './rule.ts';
 import { buildCompositeKey, NodeKind, type RuleNode } from './rule-node.ts';
@@ -28,6 +29,8 @@ export interface Explanation {
   readonly levels: readonly ExplainedLevel[];
   /** Empty if no rule matches. */
   readonly limits: readonly ExplainedLimit[];
+  /** The rules that the same client's other descriptors would match. They may lift `limits`. */
+  readonly companions: readonly Rule[];
   /** Why no rule matches, or '' if one does. */
   readonly reason: string;
   /** Null if nothing is counted. All limits of a descriptor treat costs alike. */
@@ -51,7 +54,8 @@ export function explainMatch(domain: DomainRules, requested: Descriptor): Explan
     .flatMap(({ rule, key: counterKey }) => (rule === null ? [] : [{ rule, counterKey }]));
   const reason =
     limits.length === 0 ? explainNoMatch(node, levels) + suggestEqualsSign(descriptor) : '';
-  return { levels, limits, reason, costs: explainCosts(descriptor, limits[0]?.rule) };
+  const companions = findCompanionRules(domain, descriptor.entries);
+  return { levels, limits, companions, reason, costs: explainCosts(descriptor, limits[0]?.rule) };
 }
 
 function explainLevel(node: RuleNode, next: RuleNode | null, entry: Entry): ExplainedLevel {

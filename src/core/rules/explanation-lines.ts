@@ -5,6 +5,7 @@ import type { ExplainedLimit, Explanation } from './explain.ts';
 import { formatCostTreatment } from './explain-costs.ts';
 import { isValidName, NAME_BYTES_MAX } from './leased/bounds.ts';
 import { toLeasedQuota } from './leased/quota.ts';
+import { liftsLimit } from './lifting-rules.ts';
 import { formatLimitName } from './limit-name.ts';
 import type { Rule } from './rule.ts';
 import { formatUnit, UNIT_NAMES } from './unit.ts';
@@ -15,7 +16,7 @@ const LISTED_DOMAINS_MAX = 10;
 
 /** `describeFailureMode` returns a rule's failure mode and where it is set. */
 export function formatExplanation(
-  { levels, limits, reason, costs }: Explanation,
+  { levels, limits, companions, reason, costs }: Explanation,
   { isAllOrNothing }: Pick<DomainRules, 'isAllOrNothing'>,
   describeFailureMode: (rule: Rule) => string,
 ): string[] {
@@ -27,7 +28,8 @@ export function formatExplanation(
     }
   }
   if (limits.length === 0) return [...lines, `no limit: ${reason}`];
-  for (const limit of limits) lines.push(...formatLimitLines(limit, describeFailureMode));
+  for (const limit of limits)
+    lines.push(...formatLimitLines(limit, companions, describeFailureMode));
   if (limits.length > 1) lines.push('a request must be within all of these limits');
   if (costs !== null) lines.push(formatCostTreatment(costs));
   const isCounted = limits.some(({ rule }) => !rule.unlimited);
@@ -47,7 +49,8 @@ export function explanationToJson(
     ...(costs !== null && { costs }),
     limits: limits.map(({ rule, counterKey }, index) => {
       const { path, name, unlimited, requestsPerUnit, shadowMode, quotaMode } = rule;
-      if (unlimited) return { rule: path, name, unlimited };
+      if (unlimited)
+        return { rule: path, name, unlimited, ...(rule.options.isExemption && { exempt: true }) };
       const { window, isLeased } = rule.limit;
       return {
         rule: path,
@@ -76,10 +79,18 @@ function formatRuleHeading(rule: Rule): string {
 
 function formatLimitLines(
   { rule, counterKey }: ExplainedLimit,
+  companions: readonly Rule[],
   describeFailureMode: (rule: Rule) => string,
 ): string[] {
   const lines = [`rule: ${formatRuleHeading(rule)}`];
+  if (rule.options.isExemption)
+    return [...lines, 'exempt: no limit counts the request, and only a limit of 0 can reject it'];
   lines.push(`limit: ${describeLimit(rule, counterKey)}`);
+  const lifting = companions.find((other) => liftsLimit(other, rule));
+  if (lifting !== undefined)
+    lines.push(
+      `${lifting.options.isExemption ? 'exempt' : 'replaced'}: if the request also matches ${formatRuleHeading(lifting)}`,
+    );
   if (counterKey !== '') lines.push(`counter: ${counterKey}`);
   if (rule.replaces.length > 0) lines.push(`replaces: ${rule.replaces.join(', ')}`);
   lines.push(...rule.displayLines);

@@ -284,7 +284,10 @@ function checkTarget(effect: LimitChange, rules: DomainRules): void {
   if (found.length === 0) throw createNotFoundError(describeMissingLimit(rules, effect));
   const limited = found.filter((item) => !item.rule.unlimited);
   if (limited.length === 0) {
-    throw createInvalidError(`${formatTarget(effect)} is unlimited and cannot be overridden`);
+    const cause = found.some((item) => item.rule.options.isExemption)
+      ? 'is exempt and cannot be overridden: to block a client, give it a limit of 0 in the limits file'
+      : 'is unlimited and cannot be overridden';
+    throw createInvalidError(`${formatTarget(effect)} ${cause}`);
   }
   // Rules at different descriptor paths can share a name. An override by that name applies to all of them.
   const isSingleDescriptor = limited.every(

@@ -168,6 +168,28 @@ tests:
   ]);
 });
 
+test('an exempt request is allowed, and a failure names the exemption', () => {
+  const limits = `domain: shop
+descriptors:
+  - { key: user, rate_limit: { unit: minute, requests_per_unit: 2 } }
+  - { key: role, value: admin, exempt: true }
+`;
+  const text = `domain: shop
+tests:
+  user=a + role=admin: 9 allowed
+  user=b + role=admin: no limit
+  user=c + role=admin: 2 allowed, then rejected
+  user=d + role=admin: limited by user
+  role=admn: allowed
+`;
+  const exempt = 'got no limit, because role=admin exempts the request';
+  expect(runCheck(text, limits)).toEqual([
+    `:5:3 user=c + role=admin: expected 2 allowed, then rejected; ${exempt}`,
+    `:6:3 user=d + role=admin: expected limited by user; ${exempt}`,
+    ':7:3 role=admn: expected allowed; got no limit',
+  ]);
+});
+
 test('the schema accepts valid tests and rejects invalid ones', () => {
   const schema = JSON.parse(readFileSync('config/limits-tests.schema.json', 'utf8')) as object;
   const validate = new Ajv({ strict: false }).compile(schema);

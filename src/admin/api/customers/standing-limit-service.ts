@@ -15,6 +15,7 @@ import { findDomain } from '../../../limiter/rule-source.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 import { type AdminContext, type Methods, resolveAuthor } from '../context.ts';
 import { mayUseDomain } from '../domain-access.ts';
+import { warnAboutExemptCustomer } from '../exemption-warnings.ts';
 import { checkMatch, type MatchContext } from '../match-warnings.ts';
 import { applyChanges, CUSTOMERS_PER_TURN, type TargetedChange } from './apply-changes.ts';
 import { describeMeterScope } from './customer-meters.ts';
@@ -70,6 +71,7 @@ export function createStandingLimitService(
         effects: [...effects, ...notes],
         warnings: [
           ...warnings,
+          ...(first ? warnAboutExemptCustomer(rules, entries, first.change) : []),
           ...(result && results.length === 1 ? warnAboutEndedValues(result) : []),
         ],
       });
