@@ -60,3 +60,16 @@ describe('an entry', () => {
     expect(cache).toMatchObject({ lookupCount: 3, ...counts });
   });
 });
+
+test.each([1, 7])('a cache of %i shards fills up, and keeps its newest entries', (shards) => {
+  const { limit } = testRule();
+  const keys = Array.from({ length: 1200 }, (_, index) => `u${String(index).padStart(7, '0')}`);
+  // An entry with a key of 8 characters takes 104 bytes.
+  const bytesMax = 1000 * 104;
+  const cache = new OverLimitCache(bytesMax, bytesMax / shards);
+  for (const key of keys) cache.remember({ key, limit }, 11, 1000);
+  const kept = keys.filter((key) => cache.lookUpResetMs({ key, limit }, 0) > 0);
+  expect([kept.length, cache.entryCount, cache.evictionCount]).toEqual([1000, 1000, 200]);
+  expect(cache.listKeys().sort()).toEqual(kept);
+  expect(kept.slice(-500)).toEqual(keys.slice(-500));
+});

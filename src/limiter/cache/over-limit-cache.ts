@@ -8,14 +8,21 @@
  * rejected, so those hits are deducted from the refund. Once a refund reaches the store, the counter bypasses the cache
  * until its window ends.
  *
- * When the estimated size exceeds the maximum, the oldest entries are evicted.
+ * When the estimated size exceeds the maximum, the oldest entries are evicted. A large cache is split into several Maps
+ * (shards), because a Map copies all its entries in one step, which blocks the event loop.
+ * A new entry then evicts the oldest ones of its own shard.
  */
+import { hashClient } from '../../core/counting/client-sample.ts';
 import { type Limit, NO_LIMIT } from '../../core/rules/limit.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import type { RememberedCount, RememberedCounts } from '../counter-store.ts';
 
 /** The memory for a Map entry, the entry object and the key's string header. */
 const ENTRY_OVERHEAD_BYTES = 96;
+/** A shard of this size has about 130,000 entries, which take a few milliseconds to copy. */
+const SHARD_BYTES = 16 * 2 ** 20;
+/** This is enough for 4 GiB. A larger cache has larger shards. */
+const SHARDS_MAX = 256;
 /** A probe is repeated, because it may have seen provisional hits from a burst at another process. */
 const PROBE_INTERVAL_MS: DurationMs = 1000;
 
@@ -33,6 +40,8 @@ interface OverLimitEntry {
   uncountedHits: number;
 }
 
+type Shard = Map<string, OverLimitEntry>;
+
 /**
  * The `count` of an entry whose counter was refunded. It is below every limit, so the entry never rejects a request.
  */
@@ -40,7 +49,7 @@ const BYPASSED = Number.NEGATIVE_INFINITY;
 
 export class OverLimitCache implements RememberedCounts {
   readonly #bytesMax: number;
-  readonly #entries = new Map<string, OverLimitEntry>();
+  readonly #shards: readonly Shard[];
   #bytes = 0;
   /** For metrics. */
   lookupCount = 0;
@@ -49,12 +58,14 @@ export class OverLimitCache implements RememberedCounts {
   expiredCount = 0;
   overwriteCount = 0;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, shardBytes = SHARD_BYTES) {
     this.#bytesMax = bytesMax;
+    const length = Math.min(SHARDS_MAX, Math.max(1, Math.ceil(bytesMax / shardBytes)));
+    this.#shards = Array.from({ length }, (): Shard => new Map());
   }
 
   get entryCount(): number {
-    return this.#entries.size;
+    return this.#shards.reduce((sum, { size }) => sum + size, 0);
   }
 
   /**
@@ -62,7 +73,7 @@ export class OverLimitCache implements RememberedCounts {
    */
   lookUpResetMs({ key, limit }: RememberedCount, now: MonotonicMs, requiredHits = 0): DurationMs {
     this.lookupCount++;
-    const entry = this.#entries.get(key);
+    const entry = this.#findShard(key).get(key);
     if (entry === undefined) return 0;
     if (entry.expiresAt <= now) {
       if (entry.uncountedHits > 0 && entry.resetsAt > now) return 0;
@@ -83,7 +94,8 @@ export class OverLimitCache implements RememberedCounts {
     resetsAt: MonotonicMs,
     { isProvisional = false, expiresAt = resetsAt } = {},
   ): void {
-    const existing = this.#entries.get(key);
+    const shard = this.#findShard(key);
+    const existing = shard.get(key);
     if (existing !== undefined) this.overwriteCount++;
     const isSameWindow =
       existing !== undefined && existing.resetsAt > resetsAt - limit.window.lengthMs / 2;
@@ -91,7 +103,7 @@ export class OverLimitCache implements RememberedCounts {
     this.forget(key);
     const bytes = estimateEntryBytes(key);
     if (bytes > this.#bytesMax) return;
-    this.#entries.set(key, {
+    shard.set(key, {
       limit,
       scope,
       count,
@@ -101,18 +113,19 @@ export class OverLimitCache implements RememberedCounts {
       uncountedHits: isSameWindow ? existing.uncountedHits : 0,
     });
     this.#bytes += bytes;
-    while (this.#bytes > this.#bytesMax) this.#evictOldest();
+    // At the latest, this ends when it evicts the new entry.
+    while (this.#bytes > this.#bytesMax) this.#evictOldest(shard);
   }
 
   /** Records hits that were rejected without the store. */
   recordRejection({ key }: RememberedCount, hits: number): void {
-    const entry = this.#entries.get(key);
+    const entry = this.#findShard(key).get(key);
     if (entry !== undefined) entry.uncountedHits += hits;
   }
 
   /** Deducts uncounted hits from a refund, and returns the hits that the store must refund. */
   absorbRefund({ key }: RememberedCount, hits: number, now: MonotonicMs): number {
-    const entry = this.#entries.get(key);
+    const entry = this.#findShard(key).get(key);
     if (entry === undefined || entry.resetsAt <= now) return hits;
     const uncountedHits = Math.min(hits, entry.uncountedHits);
     entry.uncountedHits -= uncountedHits;
@@ -131,39 +144,44 @@ export class OverLimitCache implements RememberedCounts {
   }
 
   needsProbe(key: string, now: MonotonicMs): boolean {
-    return now >= (this.#entries.get(key)?.probeAt ?? Infinity);
+    return now >= (this.#findShard(key).get(key)?.probeAt ?? Infinity);
   }
 
   postponeProbe(key: string, now: MonotonicMs): void {
-    const entry = this.#entries.get(key);
+    const entry = this.#findShard(key).get(key);
     if (entry !== undefined) entry.probeAt = now + PROBE_INTERVAL_MS;
   }
 
   /** Applies a newer reading, which can only make the entry reject less. */
   lower(key: string, count: number): void {
-    const entry = this.#entries.get(key);
+    const entry = this.#findShard(key).get(key);
     if (entry === undefined || count >= entry.count) return;
     entry.count = count;
     if (count < entry.limit.capacity) entry.expiresAt = 0;
   }
 
   listKeys(): string[] {
-    return [...this.#entries.keys()];
+    return ([] as string[]).concat(...this.#shards.map((shard) => [...shard.keys()]));
   }
 
   recall(key: string): RememberedCount[] {
-    const entry = this.#entries.get(key);
+    const entry = this.#findShard(key).get(key);
     if (entry === undefined || entry.count === BYPASSED) return [];
     const onReread = (count: number): void => this.lower(key, count);
     return [{ key, scope: entry.scope, limit: entry.limit, onReread }];
   }
 
   forget(key: string): void {
-    if (this.#entries.delete(key)) this.#bytes -= estimateEntryBytes(key);
+    if (this.#findShard(key).delete(key)) this.#bytes -= estimateEntryBytes(key);
   }
 
-  #evictOldest(): void {
-    const oldest = this.#entries.keys().next();
+  #findShard(key: string): Shard {
+    const shards = this.#shards;
+    return shards[shards.length === 1 ? 0 : hashClient(key, 0) % shards.length] as Shard;
+  }
+
+  #evictOldest(shard: Shard): void {
+    const oldest = shard.keys().next();
     if (oldest.done === true) return;
     this.forget(oldest.value);
     this.evictionCount++;
