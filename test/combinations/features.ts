@@ -2,6 +2,7 @@
 import type { Call, Settings } from './inputs.ts';
 import type { Limit } from './oracle/limits.ts';
 import type { CallResult } from './oracle/oracle.ts';
+import type { Check } from './oracle/plan.ts';
 
 export interface CheckedCall extends CallResult {
   readonly call: Call;
@@ -16,6 +17,10 @@ function detectLimit(hasFeature: (limit: Limit) => boolean): Detector {
   return ({ plan }) => plan.matches.some(({ fileLimits }) => fileLimits.some(hasFeature));
 }
 
+function detectCheck(hasFeature: (check: Check) => boolean): Detector {
+  return ({ plan }) => [...plan.checks, ...plan.exempted].some(hasFeature);
+}
+
 const DETECTORS: Readonly<Record<string, Detector>> = {
   'sliding window': detectLimit(({ kind }) => kind === 'sliding_window'),
   'token bucket': detectLimit(({ kind }) => kind === 'token_bucket'),
@@ -26,6 +31,7 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   'shadow mode': detectLimit(({ isShadow }) => isShadow),
   'quota mode': detectLimit(({ isQuota }) => isQuota),
   replaces: ({ plan }) => plan.hasReplaced,
+  exempt: ({ plan }) => plan.matches.some(({ rule }) => rule?.exempt),
   plan: detectLimit(({ customer }) => customer === 'plan'),
   'dated value': detectLimit(({ isDated }) => isDated === true),
   customer_key: detectLimit(({ inheritsRecord }) => inheritsRecord),
@@ -35,16 +41,17 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   keep_periods: detectLimit(({ usageName }) => usageName !== null),
   override: detectLimit(({ override }) => override !== null),
   'request-supplied limit': ({ call }) => call.descriptors.some(({ limit }) => limit !== undefined),
-  'missing required key': ({ plan }) => plan.missingKey !== null,
+  'missing required key': ({ plan }) => plan.lacksKey,
   'zero-hit check': ({ call }) => call.descriptors.some(({ hits }) => hits === 0),
-  'inferred payment': ({ plan }) =>
-    plan.checks.some(({ isPaidAfterwards, declared }) => isPaidAfterwards && declared === null),
-  'reported cost': ({ plan }) => plan.checks.some(({ declared }) => declared === 'reported'),
-  'upfront cost': ({ plan }) =>
-    plan.checks.some(({ declared, isNamedCost }) => declared === 'upfront' && isNamedCost),
+  'inferred payment': detectCheck(
+    ({ isPaidAfterwards, declared }) => isPaidAfterwards && declared === null,
+  ),
+  'reported cost': detectCheck(({ declared }) => declared === 'reported'),
+  'upfront cost': detectCheck(({ declared, isNamedCost }) => declared === 'upfront' && isNamedCost),
   refund: ({ call }) => call.descriptors.some(({ isRefund }) => isRefund),
   'over-limit cache': ({ mayUseCache }) => mayUseCache,
-  lockout: ({ outcome }) => outcome.readings.some(({ lockout }) => lockout !== undefined),
+  lockout: ({ outcome, passesLockout }) =>
+    passesLockout || outcome.readings.some(({ lockout }) => lockout !== undefined),
   'limit headers': ({ settings }) => settings.LIMIT_RESPONSE_HEADERS_ENABLED !== undefined,
 };
 

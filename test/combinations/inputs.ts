@@ -31,6 +31,7 @@ export interface FileRule {
   readonly rate_limit?: FileLimit;
   readonly rate_limits?: readonly FileLimit[];
   readonly concurrent?: FileConcurrencyLimit;
+  readonly exempt?: true;
   readonly shadow_mode?: true;
   readonly quota_mode?: true;
   readonly charge?: 'all';

@@ -61,6 +61,8 @@ export function generateEntries(random: Random, { clients, rule }: Route): reado
 /** A request-supplied limit for a descriptor that matches no rule. */
 const SESSION_LIMIT: RequestLimit = { requests: 9, unit: 'minute', multiplier: 1 };
 
+const EXEMPT_PROBABILITY = 0.15;
+
 type Cost = 'default' | 'named' | 'reported' | 'zero' | 'refund';
 
 const COSTS: readonly Cost[] = [
@@ -69,13 +71,17 @@ const COSTS: readonly Cost[] = [
 ];
 
 /** A call has at most one descriptor per route. Usually all of its descriptors have the same kind of cost, as with Envoy. */
-export function generateCall(random: Random, { file, routes }: Domain): Call {
+export function generateCall(random: Random, { file, routes, exemption }: Domain): Call {
   const chosen = random.shuffle(routes).filter((_, index) => index === 0 || random.chance(0.5));
   const cost = random.pick(COSTS);
   const isMixed = random.chance(0.3);
   const descriptors = chosen.map((route) =>
     generateDescriptor(random, route, isMixed ? random.pick(COSTS) : cost),
   );
+  if (exemption !== null && random.chance(EXEMPT_PROBABILITY)) {
+    const exempt = generateDescriptor(random, exemption, random.pick(['default', cost]));
+    descriptors.splice(random.integer(0, descriptors.length), 0, exempt);
+  }
   if (file.required_keys?.includes(SESSION_KEY) && random.chance(0.7)) {
     const limit = random.maybe(0.3, { limit: SESSION_LIMIT });
     descriptors.push({ entries: [{ key: SESSION_KEY, value: 'abc' }], ...limit });
@@ -89,7 +95,7 @@ export function generateCall(random: Random, { file, routes }: Domain): Call {
 /** Generates the end-of-stream call of an allowed call: slot releases, and sometimes a cost for another route. */
 export function generateRelease(
   random: Random,
-  { routes }: Domain,
+  { routes, exemption }: Domain,
   allowed: Call,
   slot: Slot,
 ): Call {
@@ -99,6 +105,9 @@ export function generateRelease(
     .map((route) =>
       generateDescriptor(random, route, random.pick(['named', 'named', 'reported', 'zero'])),
     );
+  // A client can become exempt while its request is in flight.
+  if (exemption !== null && random.chance(EXEMPT_PROBABILITY))
+    others.push(generateDescriptor(random, exemption, 'default'));
   const releases = allowed.descriptors
     .filter((_, index) => index === 0 || random.chance(0.8))
     .map(

@@ -38,11 +38,14 @@ export interface Route {
 export interface Domain {
   readonly file: LimitsFile;
   readonly routes: readonly Route[];
+  /** A rule with `exempt`. It is not in `routes`, because only a few calls should match it. */
+  readonly exemption: Route | null;
 }
 
 /** A required key without a rule. */
 export const SESSION_KEY = 'session';
 const RULE_KEYS = ['user', 'tenant', 'tool'] as const;
+const EXEMPT_KEY = 'office';
 const TIME_ZONES = ['Europe/Berlin', 'America/New_York', 'Asia/Tokyo'] as const;
 /** Some lockouts end between two phases of a round, and others outlast it. */
 const LOCKOUT_LENGTHS = ['1s', '20s', '150s', '7200s'] as const;
@@ -55,6 +58,9 @@ export function generateDomain(random: Random, domain: string): Domain {
   const generated = keys.map((key) =>
     generateRoute(random, key, names, key === customerRuleKey || random.chance(0.1)),
   );
+  const exemption = random.chance(0.8)
+    ? generateRoute(random, EXEMPT_KEY, names, random.chance(0.3))
+    : null;
   const file: LimitsFile = {
     domain,
     ...(customerRuleKey !== null && {
@@ -68,9 +74,9 @@ export function generateDomain(random: Random, domain: string): Domain {
     }),
     ...random.maybe(0.5, { on_limit: generateOnLimit(random, 'file') }),
     ...generateCalendar(random),
-    descriptors: generated.flatMap(({ rules }) => rules),
+    descriptors: [...generated.flatMap(({ rules }) => rules), ...(exemption?.rules ?? [])],
   };
-  return { file, routes: generated.map(({ route }) => route) };
+  return { file, routes: generated.map(({ route }) => route), exemption: exemption?.route ?? null };
 }
 
 /** `names` collects the limit names of the file, so that later rules can replace earlier ones. */
@@ -121,6 +127,7 @@ function generateMatcher(random: Random): {
 }
 
 function generateRuleBody(random: Random, key: string, names: string[]): Partial<FileRule> {
+  if (key === EXEMPT_KEY) return { exempt: true };
   const replaces = random.maybe(names.length > 0 ? 0.4 : 0, {
     replaces: [{ name: random.pick(names.length > 0 ? names : ['']) }],
   });

@@ -3,7 +3,7 @@ import type { Settings } from '../inputs.ts';
 import { addHits, type Counter, EMPTY, mayHaveExpired, readCount, removeHits } from './counters.ts';
 import type { Limit } from './limits.ts';
 import { applyLockouts, type Lockout, type LockoutCheck, planLockouts } from './lockouts.ts';
-import { type Check, type Plan, type PlanContext, toBlockedLimit } from './plan.ts';
+import { type Check, isQuota, type Plan, type PlanContext, toBlockedLimit } from './plan.ts';
 
 /** The counters of one domain, by `Limit.counterId`. */
 export type Counters = ReadonlyMap<string, Counter>;
@@ -194,10 +194,6 @@ function applyRefund({ cache, choose, now }: DecideContext, reading: Reading): R
   const canceled = choose(Math.min(hits, cache.uncountedHits(limit)) + 1);
   const counter = removeHits(reading.counter, limit, hits - canceled, now, takenAt);
   return { ...reading, counter, count: readCount(counter, limit, now) };
-}
-
-export function isQuota(limit: Limit, settings: Settings): boolean {
-  return limit.isQuota || (settings.QUOTA_MODE !== undefined && !limit.isCustomerBlocked);
 }
 
 /** Whether the status of this limit is OVER_LIMIT. */

@@ -84,7 +84,7 @@ export interface Match {
   /** The rule of the file, if it has a limit. */
   readonly rule: FileRule | null;
   readonly isUnlimited: boolean;
-  /** The rule has or inherits `charge`, `costs` or `on_limit`. */
+  /** The rule has or inherits `exempt`, `charge`, `costs` or `on_limit`. */
   readonly hasWeirKeys: boolean;
   /** The file's limits with the operators' changes. */
   readonly fileLimits: readonly Limit[];
@@ -125,7 +125,8 @@ function matchDescriptor(
   const entries = stripBillingDay(sent);
   const rules = findRules(context.file, entries);
   const rule = rules.at(-1) ?? null;
-  const isUnlimited = rule?.rate_limit?.unlimited === true;
+  const isExempt = rule?.exempt === true;
+  const isUnlimited = isExempt || rule?.rate_limit?.unlimited === true;
   const ruleId = rule === null ? entries.map(({ key }) => key).join('.') : formatRulePath(rules);
   const fileLimits = rule === null || isUnlimited ? [] : listLimits(context, rules, sent);
   const levels = entries.map((_, index) =>
@@ -138,6 +139,7 @@ function matchDescriptor(
     rule,
     isUnlimited,
     hasWeirKeys:
+      isExempt ||
       costs !== null ||
       (rule?.on_limit ?? context.file.on_limit) !== undefined ||
       [context.file, ...rules].some(({ charge }) => charge === 'all'),
@@ -145,7 +147,7 @@ function matchDescriptor(
     limits: fileLimits,
     supplied: null,
   };
-  if (requestLimit === undefined) return match;
+  if (requestLimit === undefined || isExempt) return match;
   const supplied = buildRequestLimit(context, { entries, rules, fileLimits }, requestLimit);
   if (fileLimits.some(hasOperatorNumber)) {
     const enforce = (limit: Limit): Limit =>

@@ -41,6 +41,8 @@ export interface CallResult {
   readonly outcome: Outcome;
   /** The over-limit cache of the called replica may know one of the call's counters. */
   readonly mayUseCache: boolean;
+  /** An exemption has lifted a limit that is locked out. */
+  readonly passesLockout: boolean;
 }
 
 /** A limit that requests have supplied for a descriptor. */
@@ -114,7 +116,11 @@ export class Oracle {
     if (context.settings.LOCAL_CACHE_SIZE_IN_BYTES && this.operator.mode === null) {
       cache.record(outcomes.map(({ readings }) => readings));
     }
-    return { plan, outcome: outcomes[0] as Outcome, mayUseCache };
+    const outcome = outcomes[0] as Outcome;
+    const passesLockout = plan.exempted.some(
+      ({ limit }) => findLockoutEnd(context, outcome.counters, limit) !== null,
+    );
+    return { plan, outcome, mayUseCache, passesLockout };
   }
 
   /** Checks the output of `weir counter get` or `weir explain`. Throws a MismatchError if it is wrong. */

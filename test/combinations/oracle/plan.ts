@@ -40,8 +40,12 @@ export interface Check {
 
 export interface Plan {
   readonly matches: readonly Match[];
-  /** The first limit of each descriptor, then all further limits. Replaced limits are left out. */
+  /** The first limit of each descriptor, then all further limits. Replaced and exempted limits are left out. */
   readonly checks: readonly Check[];
+  /** The checks that `exempt` has lifted. */
+  readonly exempted: readonly Check[];
+  /** The call lacks a required key, even if it is exempt. */
+  readonly lacksKey: boolean;
   readonly hasReplaced: boolean;
   /** What a rejection does to the other charges of the call. */
   readonly policy: 'independent' | 'stop_when_over' | 'all_or_nothing';
@@ -84,9 +88,11 @@ export function planCall(context: PlanContext, call: Call): Plan {
     ...byDescriptor.flatMap((checks) => checks.slice(1)),
   ];
   const replaced = new Set(matches.flatMap(listReplaced));
-  const checks = all.filter(
+  const applying = all.filter(
     ({ limit, isOfBlockedCustomer }) => isOfBlockedCustomer || !replaced.has(limit.name),
   );
+  const isExempt = matches.some(({ rule }) => rule?.exempt);
+  const checks = isExempt ? keepDespiteExemption(context, call, applying) : applying;
   const isBlocked =
     context.operator.mode !== 'open' &&
     checks.some(
@@ -95,19 +101,51 @@ export function planCall(context: PlanContext, call: Call): Plan {
   const needsKey = descriptors.some(
     ({ isRefund }, index) => !isRefund && declarations[index] !== 'reported',
   );
-  const missingKey = needsKey ? findMissingKey(context, descriptors) : null;
+  const onMissingKey = needsKey ? findMissingKey(context, descriptors) : null;
+  const missingKey = isExempt ? null : onMissingKey;
   const zeroHit = checks.filter(
     ({ index, declared }) => declared === null && descriptors[index]?.hits === 0,
   );
   return {
     matches,
     checks,
-    hasReplaced: checks.length < all.length,
+    exempted: applying.filter((check) => !checks.includes(check)),
+    lacksKey: onMissingKey !== null,
+    hasReplaced: applying.length < all.length,
     policy: isBlocked ? 'all_or_nothing' : choosePolicy(context, matches),
     missingKey,
     isEndOfStream: descriptors.some(({ slot }) => slot !== undefined),
     marks: missingKey === 'closed' ? [] : zeroHit.map(({ index }) => matches[index]?.ruleId ?? ''),
   };
+}
+
+/**
+ * An exempt call keeps its bans and blocks, and releases the slots that it holds. In quota mode, a limit of 0 is a ban
+ * only if every other quota of the call is 0 too.
+ */
+function keepDespiteExemption(
+  { settings }: PlanContext,
+  { descriptors }: Call,
+  checks: readonly Check[],
+): Check[] {
+  const isZero = ({ limit, index, isOfBlockedCustomer }: Check): boolean =>
+    !descriptors[index]?.isRefund && (isOfBlockedCustomer === true || limit.capacity === 0);
+  const quotas = checks.filter(
+    ({ limit, index, isOfBlockedCustomer }) =>
+      isQuota(limit, settings) && !(isOfBlockedCustomer && !descriptors[index]?.isRefund),
+  );
+  const hasQuota = quotas.some(({ index }) =>
+    quotas.every((quota) => quota.index !== index || !isZero(quota)),
+  );
+  return checks.filter(
+    (check) =>
+      descriptors[check.index]?.slot?.counterIds.includes(check.limit.counterId) ||
+      (isZero(check) && !(hasQuota && quotas.includes(check))),
+  );
+}
+
+export function isQuota(limit: Limit, settings: Settings): boolean {
+  return limit.isQuota || (settings.QUOTA_MODE !== undefined && !limit.isCustomerBlocked);
 }
 
 function listReplaced({ isUnlimited, rule, limits }: Match): readonly string[] {

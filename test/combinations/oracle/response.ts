@@ -8,16 +8,9 @@ import {
   type ResponseFields,
   type StatusFields,
 } from '../transcript.ts';
-import {
-  type Choose,
-  isKnownOver,
-  isQuota,
-  isViolated,
-  type Outcome,
-  type Reading,
-} from './decide.ts';
+import { type Choose, isKnownOver, isViolated, type Outcome, type Reading } from './decide.ts';
 import type { Limit } from './limits.ts';
-import type { Plan, PlanContext } from './plan.ts';
+import { isQuota, type Plan, type PlanContext } from './plan.ts';
 import { buildReport, longest, type Report } from './times.ts';
 
 const UINT32_MAX = 4_294_967_295;
