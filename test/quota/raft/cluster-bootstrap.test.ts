@@ -82,6 +82,17 @@ describe('a voter with an empty disk', () => {
     expect(voter.hear(null, member(2, GROUP)).existingMember).toBe('c');
   });
 
+  test.each([
+    [9, 'new'],
+    [10, 'new'],
+    [11, 'founder'],
+  ])('whose first round ends at 10 and whose second starts at %i is %s', (sentAt, membership) => {
+    const voter = new Prober();
+    for (const peer of 'bc') voter.recordPeer(peer, NEW, { sentAt: 0, receivedAt: 10 });
+    for (const peer of 'bc') voter.recordPeer(peer, NEW, { sentAt, receivedAt: 20 });
+    expect(voter.membership).toBe(membership);
+  });
+
   test('starts its two rounds over if a founder loses its disk', () => {
     const voter = new Prober().hear(FOUNDER, NEW).hear(null, NEW).hear(NEW);
     expect(voter.hear(NEW).membership).toBe('new');
@@ -194,6 +205,7 @@ describe('a member', () => {
     [[FOREIGN, null], { kind: 'other-group', peers: ['b'] }],
     [[FOREIGN, NEW], { kind: 'other-group', peers: ['b'] }],
     [[FOREIGN, OWN], null],
+    [[FOREIGN, { ...NEW, group: OTHER_GROUP }], { kind: 'other-group', peers: ['b'] }],
     [[member(5), null], null],
   ])(
     'refuses its directory only if another group leaves it no majority: %#',
