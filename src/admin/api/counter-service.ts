@@ -12,6 +12,8 @@ import {
   rethrowAsUnavailable,
 } from '../../core/operation-error.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
+import { isExemptingRule } from '../../core/rules/lifting-rules.ts';
+import { findTargetedLimits } from '../../core/rules/overridden-limits.ts';
 import {
   describeInvalidDescriptor,
   formatDescriptor,
@@ -72,8 +74,9 @@ export function createCounterService(
       const warnings = isUnused(readings)
         ? warnAboutValues(entries.filter(({ key }) => isAddressKey(key)))
         : [];
-      const advice =
-        readings.length === 0 ? suggestMeters(findDomain(context.ruleSource, domain), entries) : [];
+      const rules = findDomain(context.ruleSource, domain);
+      const advice = readings.length === 0 ? suggestMeters(rules, entries) : [];
+      const limits = rules ? findTargetedLimits(rules, { rule: '', descriptor: entries }) : [];
       const explanation = [...lines, ...advice, ...warnings.map(formatWarning)];
       return create(GetCountersResponseSchema, {
         counters,
@@ -81,6 +84,7 @@ export function createCounterService(
         isIncomplete,
         domainMode: context.overrides.active.find(domain)?.forced ?? '',
         isShadowMode: context.isShadowMode,
+        isExempt: limits.some((limit) => isExemptingRule(limit.rule)),
       });
     },
 

@@ -18,6 +18,12 @@ export interface Verdict {
   readonly text: string;
 }
 
+const EXEMPT: Verdict = {
+  tone: 'neutral',
+  title: 'Exempt',
+  text: 'This descriptor is not counted, and its rule lifts other limits of the request.',
+};
+
 /** `customer` differs from `record` on the page of one meter. */
 export function describeVerdict(
   usage: GetCountersResponse,
@@ -48,7 +54,7 @@ export function describeVerdict(
 }
 
 function describeCounters(
-  { counters: own, domainMode, isShadowMode }: GetCountersResponse,
+  { counters: own, domainMode, isShadowMode, isExempt }: GetCountersResponse,
   record: GetCustomerResponse | undefined,
   owner: GetCustomerResponse | undefined,
 ): Verdict {
@@ -57,7 +63,8 @@ function describeCounters(
     ...own,
     ...(record?.coveredCounters ?? []).filter(({ isOver, isTrial }) => isOver && !isTrial),
   ];
-  if (counters.length === 0) return describeNoCounters(record);
+  if (counters.length === 0)
+    return isExempt && record?.customer?.blocked !== true ? EXEMPT : describeNoCounters(record);
   if (isShadowMode)
     return {
       tone: 'warning',
