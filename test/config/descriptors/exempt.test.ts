@@ -25,6 +25,12 @@ test('exempt accepts modes that are off', () => {
   expect(listProblems('exempt: true', 'shadow_mode: false', 'quota_mode: false')).toEqual([]);
 });
 
+test.each(['value:', "value: ''"])('%s does not exempt everyone', (line) => {
+  expect(listProblems(line, 'exempt: true')).toEqual([
+    expect.stringMatching(/^4 error: value is empty, so every value would be exempt/),
+  ]);
+});
+
 test('exempt inside rate_limit gets one error, with the fix', () => {
   expect(listProblems('rate_limit: { exempt: true }')).toEqual([
     "4 error: 'exempt' has no effect here: it belongs in a descriptor. Replace the whole rate_limit with exempt: true",
