@@ -51,3 +51,10 @@ test('0.4.0 supports neither customer_key nor an unlimited plan', () => {
   ]);
   expect(weir(['check', '--for', '0.5.0', 'DIR'], files).code).toBe(0);
 });
+
+test.each(['true', 'false'])('0.14.0 does not support exempt: %s', (value) => {
+  const files = { a: `domain: x\ndescriptors: [{key: a, value: b, exempt: ${value}}]\n` };
+  const { code, printed } = weir(['check', '--for', '0.14.0', 'DIR'], files);
+  expect([code, printed[0]]).toEqual([1, expect.stringContaining("does not support 'exempt'")]);
+  expect(weir(['check', '--for', '0.15.0', 'DIR'], files).code).toBe(0);
+});
