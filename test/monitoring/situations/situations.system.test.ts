@@ -229,6 +229,20 @@ const COURSES: readonly Course[] = [
       [60, queryPanel('Firing alerts', 'alertname', '== 1'), 'alertname="WeirRuleQuiet"'],
     ],
   },
+  ...['exempt: true', 'rate_limit: { unlimited: true, replaces: [{ name: per-key }] }'].map(
+    (exemption): Course => ({
+      name: `a load balancer that gives everyone ${exemption} opens a ticket`,
+      limits: file(
+        `{ key: api_key, ${limit(60, 'minute', ', name: per-key')} }, { key: ip, cidr: [10.0.0.0/8], ${exemption} }`,
+      ),
+      traffic: [
+        { ...KEYS, send: 'api_key=k# + ip=192.0.2.#', rate: 1, until: 40 },
+        { ...KEYS, send: 'api_key=k# + ip=10.0.0.5', rate: 1, from: 40 },
+      ],
+      minutes: [40, 60],
+      checks: [[60, FIRED, 'alertname="WeirRuleQuiet"']],
+    }),
+  ),
   {
     name: 'a forgotten --mode open opens a ticket',
     limits: PER_KEY,
