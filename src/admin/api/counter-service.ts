@@ -12,7 +12,6 @@ import {
   rethrowAsUnavailable,
 } from '../../core/operation-error.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
-import { isExemptingRule } from '../../core/rules/lifting-rules.ts';
 import { findTargetedLimits } from '../../core/rules/overridden-limits.ts';
 import {
   describeInvalidDescriptor,
@@ -21,6 +20,7 @@ import {
 } from '../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import type { WallMs } from '../../core/time.ts';
+import { isExemptingRule } from '../../core/verdict/lifting-rules.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 import { checkAuthor } from '../../customers/overrides/override-set.ts';
 import {

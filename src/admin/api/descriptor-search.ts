@@ -9,11 +9,11 @@ import {
 } from '../../core/envoy-addresses.ts';
 import { OperationError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { isExemptingRule } from '../../core/rules/lifting-rules.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
+import { isExemptingRule } from '../../core/verdict/lifting-rules.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
 import { findCoveredRules } from '../../customers/records/covered-rules.ts';
 import type { Entries } from '../../customers/store/customer-limits.ts';

@@ -2,7 +2,6 @@
 
 import { listAddressEntries, listAddressForms } from '../../core/envoy-addresses.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
-import { findCompanionRules, liftsLimit } from '../../core/rules/lifting-rules.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { parseNetwork } from '../../core/rules/networks.ts';
 import {
@@ -14,6 +13,7 @@ import {
 import type { Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import { findCompanionRules, liftsLimit } from '../../core/verdict/lifting-rules.ts';
 import type { Override } from '../../customers/overrides/override-set.ts';
 import type { CustomerChange } from '../../customers/records/customer-change.ts';
 import { setsAnyValue } from './customers/customer-target.ts';

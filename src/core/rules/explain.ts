@@ -2,10 +2,11 @@
  * Explains how a descriptor was matched, level by level. It calls `RuleNode.step`, as the request path does, so the
  * explanation cannot differ from the real match.
  */
+
+import { findCompanionRules } from '../verdict/lifting-rules.ts';
 import { extractCostEntry } from './cost-entry.ts';
 import type { DomainRules } from './domain-rules.ts';
 import { type CostTreatment, explainCosts } from './explain-costs.ts';
-import { findCompanionRules } from './lifting-rules.ts';
 import { type Descriptor, type Entry, getPrintableValue } from './request.ts';
 import type { Rule } from './rule.ts';
 import { buildCompositeKey, NodeKind, type RuleNode } from './rule-node.ts';

@@ -1,7 +1,7 @@
 /** What an operator sees of an exempt client, with `exempt` and with `replaces`. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { startOwnRedis } from '../../support/admin-replica.ts';
-import { startReplica } from '../../support/replica-pair.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { formatRequest, startReplica } from '../../support/replica-pair.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
 import { until } from '../../support/waiting.ts';
 
@@ -29,6 +29,18 @@ descriptors:
     descriptors: [{ key: user, rate_limit: { name: writes, unit: year, requests_per_unit: 2 } }]
 ${rules.map((rule) => `  - ${rule}\n`).join('')}`;
 }
+
+test('an exemption works from another file of a merged domain, and /rlconfig shows it', async () => {
+  const files = {
+    'a.yaml': `domain: shop\ndescriptors: [${ANONYMOUS}]`,
+    'b.yaml': 'domain: shop\ndescriptors: [{ key: remote_address, value: 10.1.2.3, exempt: true }]',
+  };
+  const replica = await startAdminReplica({ files, env: { MERGE_DOMAIN_CONFIG: 'true' } });
+  const send = async (text: string) => (await replica.json(formatRequest('shop', text))).status;
+  expect([await send(`${MASKED}@3`), await send(REQUEST)]).toEqual([429, 200]);
+  const rules = await fetch(`http://${replica.debugAddress}/rlconfig`);
+  expect(await rules.text()).toMatch(/^shop.remote_address_10.1.2.3: .*, exempt: true$/m);
+});
 
 describe.each(FORMS)('with $form', ({ form, body, cause, label }) => {
   const warning = `anonymous does not apply to this client's requests that match remote_address=10.0.0.0/8, which ${cause}`;

@@ -1,7 +1,7 @@
 /** The calls of Envoy Gateway before 1.9, which sends a shared rule's descriptor to every domain of the listener. */
 import { expect, test } from 'vitest';
-import { startAdminReplica } from '../support/admin-replica.ts';
-import { formatRequest } from '../support/replica-pair.ts';
+import { startAdminReplica } from '../../support/admin-replica.ts';
+import { formatRequest } from '../../support/replica-pair.ts';
 
 const LISTENER = 'default/eg/http';
 const POLICY = 'default/per-user';

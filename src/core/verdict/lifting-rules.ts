@@ -3,10 +3,10 @@
  * client's descriptors.
  */
 import { isAddressKey, listAddressEntries } from '../envoy-addresses.ts';
-import type { DomainRules } from './domain-rules.ts';
-import { parseNetwork } from './networks.ts';
-import type { Entry } from './request.ts';
-import type { Rule } from './rule.ts';
+import type { DomainRules } from '../rules/domain-rules.ts';
+import { parseNetwork } from '../rules/networks.ts';
+import type { Entry } from '../rules/request.ts';
+import type { Rule } from '../rules/rule.ts';
 
 /**
  * Returns the rules that the client matches if Envoy also sends one of the entries alone, or an address in its other

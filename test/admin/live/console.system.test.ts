@@ -1,9 +1,9 @@
 /** The console's live traffic in Chromium, with exempt, replaced, unmatched and banned requests. */
 import { expect, test } from 'vitest';
-import { describeWithChromium } from '../support/programs.ts';
-import { formatRequest } from '../support/replica-pair.ts';
-import { until } from '../support/waiting.ts';
-import { createActions, READ_TOKEN, startConsole } from './console-fixture.ts';
+import { createActions, READ_TOKEN, startConsole } from '../../integration/console-fixture.ts';
+import { describeWithChromium } from '../../support/programs.ts';
+import { formatRequest } from '../../support/replica-pair.ts';
+import { until } from '../../support/waiting.ts';
 
 const LIMITS = `domain: shop
 descriptors:

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { runScenario, testScenarios } from './scenario.ts';
+import { runScenario, testScenarios } from '../scenario.ts';
 
 const FILE = `
 descriptors:
