@@ -63,8 +63,7 @@ function describeCounters(
     ...own,
     ...(record?.coveredCounters ?? []).filter(({ isOver, isTrial }) => isOver && !isTrial),
   ];
-  if (counters.length === 0)
-    return isExempt && record?.customer?.blocked !== true ? EXEMPT : describeNoCounters(record);
+  if (counters.length === 0) return describeNoCounters(record, isExempt);
   if (isShadowMode)
     return {
       tone: 'warning',
@@ -112,7 +111,8 @@ function describeCounters(
   };
 }
 
-function describeNoCounters(record: GetCustomerResponse | undefined): Verdict {
+function describeNoCounters(record: GetCustomerResponse | undefined, isExempt: boolean): Verdict {
+  if (isExempt && record?.customer?.blocked !== true) return EXEMPT;
   if (record === undefined || record.coveredCounters.length === 0)
     return {
       tone: 'neutral',
