@@ -1,5 +1,6 @@
 /** Tells which limits of a request's other descriptors a rule lifts, with `replaces` or with `exempt`. */
 import type { Rule } from '../../core/rules/rule.ts';
+import { liftsLimit } from '../../core/verdict/lifting-rules.ts';
 
 export function isExempt({ options }: Rule): boolean {
   return options.isExemption === true;
@@ -14,8 +15,10 @@ export class Lifting {
   readonly isExempt: boolean;
   /** The names in `replaces`, in file order. */
   readonly names: readonly string[];
+  readonly #rules: readonly Rule[];
 
   constructor(rules: readonly Rule[]) {
+    this.#rules = rules;
     this.isExempt = rules.some(isExempt);
     this.names = [...new Set(rules.flatMap(({ replaces }) => replaces))];
   }
@@ -29,8 +32,8 @@ export class Lifting {
     return this.isExempt ? 'exempt' : JSON.stringify(this.names.toSorted());
   }
 
-  lifts({ name, limit }: Rule): boolean {
-    return this.isExempt ? limit.capacity > 0 : this.names.includes(name);
+  lifts(limit: Rule): boolean {
+    return this.#rules.some((rule) => liftsLimit(rule, limit));
   }
 
   /** Whether this lifts all that `other` does. `bans` has the names of the limits of 0, which only `replaces` lifts. */
