@@ -2,13 +2,14 @@
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { listLevels } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
+import { isExemptingRule } from '../../core/verdict/lifting-rules.ts';
 import type { PredictedEntry } from './actions.ts';
 import { readRegex } from './conditions.ts';
 import { select, toHeader } from './filter-effects.ts';
 import type { Findings } from './findings.ts';
 import type { Message } from './message.ts';
 import { listEarlierSteps, type Step } from './request-steps.ts';
-import { isAfterResponse, isExempting, type SentDescriptor } from './sent-descriptors.ts';
+import { isAfterResponse, type SentDescriptor } from './sent-descriptors.ts';
 
 /** The check cannot tell whether Envoy is at the edge, so the advice covers both cases. */
 const ADDRESS_ADVICE =
@@ -46,7 +47,7 @@ export function reportEvasions(
   for (const { sent, domain, rules } of limited) {
     const { item, entries } = sent;
     const earlier = isAfterResponse(sent) ? steps : listEarlierSteps(steps, sent);
-    const exemptions = rules.filter(isExempting);
+    const exemptions = rules.filter(isExemptingRule);
     // A client gains nothing by missing an exemption, and the advice for a limit would widen the exemption.
     const hasLimit = exemptions.length < rules.length;
     const evasions = entries.flatMap((entry) => {
@@ -65,7 +66,7 @@ export function reportEvasions(
       if (evasion !== undefined) findings.add('evasion', item, evasion);
   }
   const first = limited.find(
-    ({ sent, rules }) => isAddressLimit(sent) && !rules.every(isExempting),
+    ({ sent, rules }) => isAddressLimit(sent) && !rules.every(isExemptingRule),
   )?.sent;
   const authentication = first && listEarlierSteps(steps, first).find(({ verified }) => verified);
   if (authentication)

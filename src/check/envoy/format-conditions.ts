@@ -5,6 +5,8 @@ import type { Message } from './message.ts';
 /** Any other header, and any query parameter, can hold a secret. */
 const PUBLIC_HEADERS = new Set([':path', ':method', ':authority']);
 const HIDDEN = '<hidden>';
+/** `:path` includes the query string. */
+const QUERY_VALUES = /(?<==).+/s;
 /** Each kind of matcher has a verb and its negation. */
 const VERBS = {
   exact: ['is', 'is not'],
@@ -41,6 +43,9 @@ function formatMatcher(matcher: Message, subject: string): string {
   const start = `${subject} ${VERBS[kind][isNegated ? 1 : 0]}`;
   if (kind === 'present') return start;
   const value = kind === 'other' ? readRegex(matcher) : text;
-  const shown = value !== undefined && PUBLIC_HEADERS.has(subject) ? `'${value}'` : HIDDEN;
+  const shown =
+    value !== undefined && PUBLIC_HEADERS.has(subject)
+      ? `'${value.replace(QUERY_VALUES, HIDDEN)}'`
+      : HIDDEN;
   return `${start} ${shown}${ignoresCase ? ' (any case)' : ''}`;
 }

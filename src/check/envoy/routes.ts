@@ -185,6 +185,16 @@ function toCandidates(owner: Message | undefined, filterName: string | null): Ca
   return owner?.getList('rate_limits').map((item) => ({ item, filterName })) ?? [];
 }
 
+/** Whether the item is in the list of the weighted cluster, of the route, or of one of several virtual hosts. */
+export function isOwnItem({ route, levels }: Route, item: Message): boolean {
+  const hasOtherHosts = (levels.at(-1)?.getList('virtual_hosts').length ?? 0) > 1;
+  const own = levels.slice(0, hasOtherHosts ? -1 : -2);
+  const overrides = own.flatMap((level) => level.getChild('typed_per_filter_config') ?? []);
+  return listCandidates({ route, host: own.at(-1) ?? route, overrides }, []).some(
+    (candidate) => candidate.item === item,
+  );
+}
+
 /** Lists every item that the configuration's author could expect the route to send. */
 export function listCandidates(
   { route, host, overrides }: Pick<Route, 'route' | 'host' | 'overrides'>,

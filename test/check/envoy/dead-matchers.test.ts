@@ -108,3 +108,25 @@ test.each<[object, boolean, object?]>([
   expectFindings(checkList(USER, costed), texts);
   expectFindings(checkList(costed, USER), texts);
 });
+
+const SURCHARGED = typedList(USER, { ...USER, hits_addend: { number: 4 } });
+const buildHost = (name: string, list: object) => ({
+  name,
+  domains: [name],
+  routes: [{ match: { prefix: '/' }, route: { cluster: 'application' } }],
+  ...list,
+});
+const WEIGHTED = { clusters: [{ name: 'application', weight: 1, ...SURCHARGED }] };
+
+test.each([
+  ['a route', { routes: [SURCHARGED] }],
+  ['a weighted cluster', { routes: [{ route: { weighted_clusters: WEIGHTED } }] }],
+  [
+    'one of two hosts',
+    {
+      routeConfig: { virtual_hosts: [buildHost('a', typedList(USER)), buildHost('b', SURCHARGED)] },
+    },
+  ],
+])('%s can add a fixed surcharge', (_, setup) => {
+  expectFindings(analyze(shop(rule('user')), buildBootstrap(setup)), []);
+});

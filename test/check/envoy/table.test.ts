@@ -148,6 +148,10 @@ test.each<[string, object]>([
     'only if a is <hidden> and b is absent',
     matching([is('A', SECRET), { name: 'b', present_match: false }]),
   ],
+  [
+    "only if :path contains '?token=<hidden>'",
+    matching([is(':path', { contains: '?token=SECRET' })]),
+  ],
   ['only if a matches <hidden>', matching([is('a', { safe_regex: { regex: 'SECRET' } })])],
   [
     "only if not (:method is 'GET' and a is present)",
