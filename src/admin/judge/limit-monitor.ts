@@ -35,10 +35,16 @@ import {
   nameSubject,
   type Subject,
 } from './describe-verdict.ts';
-import { type LimitFacts, REQUESTS_MIN, type Reduction } from './facts.ts';
+import type { LimitFacts, Reduction } from './facts.ts';
 import { endIncident, holdVerdict, type Streak } from './incident.ts';
 import { judgeLimit } from './judge.ts';
-import { findUnlistedCut, identifyLimit, type LastChange, noteSize } from './last-changes.ts';
+import {
+  findUnlistedCut,
+  followsHarm,
+  identifyLimit,
+  type LastChange,
+  noteSize,
+} from './last-changes.ts';
 import { LostLimits } from './lost-limits.ts';
 import { SecondCallWatch } from './second-call.ts';
 import {
@@ -374,16 +380,14 @@ export class LimitMonitor {
     const { domain, rule, applied, change } = subject;
     const limit = applied ? measureLimit(applied) : NO_SIZE;
     if (change && isReducedByEdit(subject)) {
-      const { atMs, previous, splitFrom, planFactor, appendedMs = 0 } = change;
+      const { atMs, previous, splitFrom, planFactor } = change;
       const shortfall = applied ? computeShortfall(previous, limit) : Infinity;
       // An override that restores the previous size is a repair, except for plans, which it may leave as they are.
       if (shortfall === 1 && planFactor === undefined) return null;
       const factor = Math.max(shortfall, planFactor === 0 ? Infinity : (planFactor ?? 1));
       const hasOthers =
         splitFrom === undefined || (await this.#servesOthers(domain, splitFrom, atMs));
-      // Appending an address to a blocklist must not excuse the harm that a network in it already does.
-      const { newlyRejected } = sumMinutes(history, 0, findStart(appendedMs, MINUTE_MS));
-      const isException = change.isException === true && hasOthers && newlyRejected < REQUESTS_MIN;
+      const isException = change.isException === true && hasOthers && !followsHarm(change, history);
       return { kind: 'edit', atMs, previous, factor, isException };
     }
     if (rule === null || !isReducedByOverride(subject)) return null;

@@ -50,6 +50,9 @@ export class RequestCapture {
     for (const index of selected) {
       const { hitsAddend: hits, limit } = descriptors[index] as Descriptor;
       key += ` ${hashes[index]} ${hits} ${classify(decision, index)} ${limit?.requestsPerUnit}`;
+      // A sample may lose the descriptor that lifts this one's limits, and a group has only its first call's counts.
+      for (const [i, { liftedBy }] of decision.checks.entries())
+        if (liftedBy !== null && decision.descriptors[i] === descriptors[index]) key += ` -${i}`;
     }
     if (this.#textLength >= TEXT_LENGTH_MAX) {
       this.#dropped += 1;

@@ -167,7 +167,8 @@ function listEditedLimits(sample: SampleComparison, rules: DomainRules): EditedL
     const isAdded = old?.descriptorPath !== next.descriptorPath;
     const isGone = change.change === 'gone';
     const removed = isAdded && (isGone || fallsToDefault(sample, old, next)) ? old : undefined;
-    const isException = isAdded && !removed && singlesOut(sample, old, next);
+    const isException =
+      isAdded && !removed && singlesOut(sample, old, next) && !staysInList(sample, rules);
     const text = removed
       ? describeTakeover(removed, next, isGone)
       : describeChange(old, next, change);
@@ -203,6 +204,15 @@ function singlesOut({ entries }: SampleComparison, old: Rule | undefined, next: 
   const exact = entries.filter((entry) => entry.isExact === true || isListedAddress(entry));
   if (next.limit.capacity === 0) return exact.length > 0;
   return old !== undefined && !hasSharedCounter(old) && exact.length === entries.length;
+}
+
+/** A list with another first address has another name, but its other addresses have not moved. */
+function staysInList(
+  { isNew, entries, old: [old] }: SampleComparison,
+  { rules }: DomainRules,
+): boolean {
+  if (isNew || old === undefined || !entries.some(isListedAddress)) return false;
+  return !rules.some(({ descriptorPath }) => descriptorPath === old.descriptorPath);
 }
 
 function describeRemoved(

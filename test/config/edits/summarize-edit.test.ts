@@ -288,12 +288,16 @@ test.each([
   }
 });
 
-test('a new address does not excuse a cut of its list', async () => {
-  const build = (addresses: string, requests: number) =>
-    `${ban(addresses, requests)}, ${OTHER_ADDRESSES}`;
-  const summary = await summarize(build('1::1, 1::2', 5), build('1::1, 1::2, 1::3', 1));
-  expect(summary?.limits.at(-1)?.change).toBe('went from 5/day to 1/day');
-});
+test.each(['1::1, 1::2, 1::3', '1::3, 1::1, 1::2', '1::2'])(
+  'the addresses %s do not excuse a cut of their list',
+  async (after) => {
+    const build = (addresses: string, requests: number) =>
+      `${ban(addresses, requests)}, ${OTHER_ADDRESSES}`;
+    const summary = await summarize(build('1::1, 1::2', 5), build(after, 1));
+    const last = summary?.limits.at(-1);
+    expect([last?.change, last?.isException]).toEqual(['went from 5/day to 1/day', undefined]);
+  },
+);
 
 const UNBLOCKED = '9/day (was 0/day). Counters carry over';
 

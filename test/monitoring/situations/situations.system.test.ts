@@ -127,19 +127,21 @@ const COURSES: readonly Course[] = [
       },
     ),
   ),
-  {
-    ...editBlocklist(
-      'a blocked network with the users pages on through a new address',
-      OTHER_ADDRESSES,
-      {
-        2: append('203.0.113.0/24'),
-        5: append('192.0.2.66'),
-        7: append('192.0.2.67'),
-      },
-    ),
-    first: [0, 60],
-    last: [8 * 60, 8 * 60],
-  },
+  ...[2.5, 5].map(
+    (minute): Course => ({
+      ...editBlocklist(
+        `a blocked network with the users pages on through a new address in minute ${minute}`,
+        OTHER_ADDRESSES,
+        {
+          2: append('203.0.113.0/24'),
+          [minute]: append('192.0.2.66'),
+          7: append('192.0.2.67'),
+        },
+      ),
+      first: [0, 60],
+      last: [8 * 60, 8 * 60],
+    }),
+  ),
   repair('a new rule', { 6: addRuleForPro }, 21),
   repair(
     'a new rule that reaches one replica 2 minutes late',

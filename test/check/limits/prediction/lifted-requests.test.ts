@@ -97,6 +97,22 @@ describe.each(Object.entries(FORMS))('with %s', (_, form) => {
     expect([code, text]).toEqual([2, expect.stringContaining('for shop ip=172.16.0.0/12')]);
   });
 
+  test.each([
+    ['10.1.0.0/16, 10.2.0.0/16', 0, 'ip=10.1.0.0/16 1 0% 0%|shop ip=10.2.0.0/16 1 0% 0%|'],
+    ['10.0.0.0/8, 172.16.0.0/12', 2, 'no prediction for shop ip=172.16.0.0/12|'],
+  ])('removing the networks %s needs requests from each', async (networks, code, text) => {
+    const light = JOBS.map(([ip, user]): Stream => [ip, user, 1]);
+    expect(await check(build(exempt(form, networks)), build(''), light)).toMatchObject({
+      code,
+      text: expect.stringContaining(text),
+    });
+  });
+
+  test("another rule's clients say nothing about the network around them", async () => {
+    const inner = exempt(form, '10.1.0.0/16, 10.2.0.0/16');
+    expect((await check(`${old}; ${inner}`, build(inner), JOBS)).code).toBe(2);
+  });
+
   describe('if clients are sampled', () => {
     const CROWD: Stream = ['192.0.#', 'u#', 3, 600];
     const OFFICE: Stream = ['10.1.#', '', 3, 600];
@@ -115,6 +131,16 @@ describe.each(Object.entries(FORMS))('with %s', (_, form) => {
         [OFFICE],
         0,
         'anonymous 2 0% 0%',
+      ],
+      [
+        'signed-in users do not hide the visitors of their address',
+        halve,
+        [
+          ['192.0.2.1', 'u#', 3, 600],
+          ['192.0.2.1', '', 2],
+        ],
+        1,
+        'anonymous 4 0% 50%',
       ],
       ['a cut is not diluted', halve, [CROWD, OFFICE], 1, 'anonymous 2 0% 50%'],
       [
