@@ -21,6 +21,8 @@ export interface MarkedTraffic {
   readonly traffic: Traffic;
   /** The domains in which the sample cannot show whether some requests still have their limits lifted. */
   readonly uncertainDomains: ReadonlySet<string>;
+  /** The domains in which only some of the descriptors with lifted limits were sampled. */
+  readonly sampledDomains: ReadonlySet<string>;
 }
 
 export function markLiftedRequests(
@@ -37,11 +39,13 @@ export function markLiftedRequests(
       ? { ...buildTraffic(groups, traffic.durationMs), groups: traffic.groups }
       : traffic,
     uncertainDomains: marker.uncertainDomains,
+    sampledDomains: marker.sampledDomains,
   };
 }
 
 class LiftMarker {
   readonly uncertainDomains = new Set<string>();
+  readonly sampledDomains = new Set<string>();
   readonly #changed: ChangedRules;
   readonly #old: Matcher;
   readonly #next: Matcher;
@@ -67,6 +71,8 @@ class LiftMarker {
     if (!this.#standIns.has(domain)) return group;
     const all = this.#restoreLifting(group);
     const [old, next] = [this.#old(domain, all), this.#next(domain, all)];
+    if (descriptors.some((own) => own.weight > 1 && isLifted(own, old)))
+      this.sampledDomains.add(domain);
     const kept = descriptors.filter((own) => !this.#isSpared(own, old, next));
     if (kept.length === all.length) return group;
     const counted = new Set<Descriptor>(kept);
@@ -101,9 +107,8 @@ class LiftMarker {
 
   /** Whether both versions lift all of the descriptor's limits, or at least those that the edit tightens. */
   #isSpared(descriptor: SampledDescriptor, old: Decision, next: Decision): boolean {
-    const isLifted = ({ checks, descriptors }: Decision): boolean =>
-      checks.some(({ liftedBy }, index) => liftedBy !== null && descriptors[index] === descriptor);
-    if (descriptor.kind === 'release' || !(isLifted(old) || isLifted(next))) return false;
+    if (descriptor.kind === 'release') return false;
+    if (!isLifted(descriptor, old) && !isLifted(descriptor, next)) return false;
     const [before, after] = [listApplied(descriptor, old), listApplied(descriptor, next)];
     if (before.length + after.length === 0) return true;
     const paths = after.map(({ rule }) => rule.path);
@@ -138,6 +143,12 @@ function listStandIns(groups: readonly CallGroup[], versions: readonly Domains[]
     }
   }
   return [...standIns.values()];
+}
+
+function isLifted(descriptor: Descriptor, { checks, descriptors }: Decision): boolean {
+  return checks.some(
+    ({ liftedBy }, index) => liftedBy !== null && descriptors[index] === descriptor,
+  );
 }
 
 function listApplied(descriptor: Descriptor, { checks, descriptors }: Decision): MatchedLimit[] {

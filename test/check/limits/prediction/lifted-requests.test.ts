@@ -113,6 +113,20 @@ describe.each(Object.entries(FORMS))('with %s', (_, form) => {
     expect((await check(`${old}; ${inner}`, build(inner), JOBS)).code).toBe(2);
   });
 
+  test('a sample that may lack an exempt job does not pass its loss', {
+    tags: 'slow',
+  }, async () => {
+    const result = await check(old, build(''), [
+      ['192.0.#', 'u#', 3, 600],
+      ['10.1.0.1', '', 8],
+    ]);
+    expect(result).toMatchObject({
+      code: 2,
+      text: expect.stringContaining('a sample of'),
+      isHarmful: true,
+    });
+  });
+
   describe('if clients are sampled', () => {
     const CROWD: Stream = ['192.0.#', 'u#', 3, 600];
     const OFFICE: Stream = ['10.1.#', '', 3, 600];
