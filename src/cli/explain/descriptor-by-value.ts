@@ -52,6 +52,9 @@ function weighEvidence({ descriptor, counters }: FoundDescriptor, isAddress: boo
   if (counters.some(({ blockedUntil }) => blockedUntil !== undefined)) return Evidence.LOCKED_OUT;
   if (counters.some(({ isOver, capacity, isBlocked }) => isBlocked || (isOver && capacity > 0)))
     return Evidence.OVER;
+  // A nested ban covers only some of an address's requests.
+  const isBanned = counters.some(({ capacity, isTrial }) => capacity === 0 && !isTrial);
+  if (isAddress && isBanned && /^remote_address=[^,]*$/.test(descriptor)) return Evidence.OVER;
   if (counters.some(({ used = 0 }) => used > 0)) return Evidence.USED;
   return isAddress && ADDRESS_ENTRY.test(descriptor) ? Evidence.ADDRESS : Evidence.NONE;
 }

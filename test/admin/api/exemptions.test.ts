@@ -114,6 +114,16 @@ describe.each(FORMS)('with $form', ({ form, body, cause, label }) => {
     expect(unmatched.filter((line) => / shop (?!usr=)/.test(line))).toEqual([]);
   });
 
+  test('explain names the ban of a blocked address, although another limit has counted it', async () => {
+    const ban =
+      '{ key: remote_address, cidr: [10.6.6.6], rate_limit: { unit: year, requests_per_unit: 0 } }';
+    const { weir, send } = await startReplica(buildLimits(body, ANONYMOUS, ban));
+    await send('masked_remote_address=10.6.6.6/32');
+    expect((await weir('explain', 'shop', '10.6.6.6')).join()).toContain(
+      'explains remote_address=10.6.6.6.',
+    );
+  });
+
   test('explain names the exemption', async () => {
     const { weir, explain } = await startReplica(buildLimits(body, ANONYMOUS));
     const output = (await weir('explain', 'shop', '10.1.2.3')).join('\n');

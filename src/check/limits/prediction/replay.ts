@@ -53,6 +53,8 @@ export interface Shares {
 }
 
 interface ClientState {
+  /** A formerly exempt client's calls that match no limit, not even a lifted one, as in a filter that only checks a blocklist. */
+  unlimited: number;
   rejected: number;
   exceeded: number;
   /** The fraction of a later hit that is not charged yet. */
@@ -118,9 +120,10 @@ export class Replay {
       if (!isShadow) laterRejected = Math.max(laterRejected, excess * allowed);
       laterExceeded = Math.max(laterExceeded, excess * within);
     }
+    const requests = Math.max(1, client.requests - state.unlimited);
     return {
-      rejected: (state.rejected + laterRejected) / client.requests,
-      exceeded: (state.exceeded + laterExceeded) / client.requests,
+      rejected: (state.rejected + laterRejected) / requests,
+      exceeded: (state.exceeded + laterExceeded) / requests,
     };
   }
 
@@ -160,6 +163,7 @@ export class Replay {
     const isAllowed = decision.overallCode === Code.OK;
     for (const [index, client] of clients.entries()) {
       const state = this.#clients.get(client) ?? {
+        unlimited: 0,
         rejected: 0,
         exceeded: 0,
         owedHits: 0,
@@ -170,6 +174,7 @@ export class Replay {
         .filter((_, i) => decision.descriptors[i] === descriptors[index])
         .filter(hasCounter);
       const isWhole = this.#input.formerlyExempt.has(client);
+      if (isWhole && hasNoLimit(decision)) state.unlimited += 1;
       countOutcome(state, isWhole ? decision.checks.filter(hasCounter) : checks, decision);
       if (isAllowed) state.owedHits += computeLaterHits(client);
       const laterHits = Math.trunc(state.owedHits);
@@ -234,6 +239,13 @@ export class Replay {
     }
     return Math.max(0, 1 - sustainedRate / allowedRate);
   }
+}
+
+function hasNoLimit({ checks, isRejectedForMissingKey }: Decision): boolean {
+  return (
+    !isRejectedForMissingKey &&
+    checks.every((check) => !hasCounter(check) && check.liftedBy === null)
+  );
 }
 
 function countOutcome(state: ClientState, checks: readonly Check[], decision: Decision): void {

@@ -86,6 +86,19 @@ describe.each(Object.entries(FORMS))('with %s', (_, form) => {
     expect(text).toContain('anonymous 44 0% 5%|');
   });
 
+  test("a second filter's calls do not dilute what an exempt client loses", async () => {
+    const source = (secondMs: number): Call[] =>
+      [0, 1, 2].flatMap((n) =>
+        [['ip=10.1.0.1'], ['ip=10.1.0.1', 'masked=10.1.0.1']].map((descriptors) => ({
+          atMs: secondMs + n,
+          descriptors,
+        })),
+      );
+    const fleet = new SimulatedFleet(limits(old), source, buildOverrides([], []), START_MS);
+    const { reasons } = await fleet.check(limits(build('')), OBSERVATION_MS, 0.2);
+    expect(reasons).toContainEqual(expect.stringContaining('ip=10.0.0.0/8 would newly reject 33%'));
+  });
+
   test('a limit whose requests are all lifted has no prediction', async () => {
     const { code, text } = await check(old, halve, [USERS, ...JOBS]);
     expect([code, text]).toEqual([2, expect.stringContaining('no prediction for shop anonymous')]);
