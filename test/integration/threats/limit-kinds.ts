@@ -52,6 +52,7 @@ export const LIMIT_KINDS: readonly LimitKind[] = [
     file: { descriptors: [{ key: 'user', rate_limit: { unlimited: true } }] },
     codes: ALLOWED,
   },
+  { domain: 'exempt', file: { descriptors: [{ key: 'user', exempt: true }] }, codes: ALLOWED },
   {
     domain: 'shared',
     file: buildFile({ requests_per_unit: 0 }, { values: ['ann', '*'], share_threshold: true }),
