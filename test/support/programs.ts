@@ -61,6 +61,7 @@ const NAMES = {
   weir012: 'Weir 0.12.0',
   weir013: 'Weir 0.13.0',
   weir014: 'Weir 0.14.0',
+  weir015: 'Weir 0.15.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -168,6 +169,7 @@ const RELEASES = {
   '0.12.0': 'weir012',
   '0.13.0': 'weir013',
   '0.14.0': 'weir014',
+  '0.15.0': 'weir015',
 } as const;
 export type Release = keyof typeof RELEASES;
 
