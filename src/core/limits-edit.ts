@@ -66,6 +66,12 @@ export interface LimitsEdit {
   /** Identifies the domain's limits after the edit. It is '' if the edit removed the domain. */
   readonly fingerprint: string;
   readonly limits: readonly EditedLimit[];
+  /** The entries that joined or left a blocklist, which change no limit. Releases before 0.16.0 put them in `limits`. */
+  readonly blocklistChanges?: readonly EditedLimit[];
+}
+
+export function listAllChanges({ limits, blocklistChanges = [] }: LimitsEdit): EditedLimit[] {
+  return [...blocklistChanges, ...limits];
 }
 
 /** Formats as `went from 100/second to 100/hour at 14:02 UTC`. */

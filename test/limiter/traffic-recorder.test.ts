@@ -159,3 +159,22 @@ test('also counts the requests that a removed limit matched under its name, agai
     { rule: 'user_a', counts: { rejected: 1, newlyRejected: 1 } },
   ]);
 });
+
+const LISTS = `${FILE}
+  - { key: ip, cidr: [10.0.0.0/8], rate_limit: { unit: day, requests_per_unit: 0 } }
+  - { key: org, values: [a], rate_limit: { unit: day, requests_per_unit: 0 } }
+  - { key: bot, value: a, rate_limit: { unit: day, requests_per_unit: 0 } }
+  - { key: paid, values: [a], rate_limit: { unit: day, requests_per_unit: 0, plans: { pro: 4 } } }`;
+
+test.each([
+  ['user=a + trial=a, ip=11.0.0.1', ['2/0']],
+  ['user=a + ip=10.0.0.1 + ip=10.0.0.2 rejected, org=a rejected', ['0/2']],
+  ['user=a@3 rejected, bot=a rejected, paid=a rejected', []],
+  ['user=a@-1, user=a,weir_cost=reported@1', []],
+])("after %s, the domain's allowed and listed calls are %j", (steps, expected) => {
+  const { traffic } = runScenario(LISTS, steps);
+  expect(traffic.drainCalls().map(({ allowed, rejected }) => `${allowed}/${rejected}`)).toEqual(
+    expected,
+  );
+  expect(traffic.drainCalls()).toEqual([]);
+});

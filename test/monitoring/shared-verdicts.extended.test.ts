@@ -73,7 +73,8 @@ describe('replicas', { concurrent: true }, () => {
     fleet.replicas.push(await fleet.start(), await fleet.start());
     await expectHarm(fleet);
     const keys = await fleet.redis.keys('weir:weir:traffic:*');
-    expect([keys.length, keys.join().includes('secret')]).toEqual([2, false]);
+    // The limit and the domain each have a history and an index.
+    expect([keys.length, keys.join().includes('secret')]).toEqual([4, false]);
   });
 
   test('keep the verdict through a frozen Redis, and a new pod has it after one request', async () => {

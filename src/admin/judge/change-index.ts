@@ -1,7 +1,7 @@
 /** Keeps what follows from the record of edits between polls, because a week of edits takes long to index. */
 import { isDeepStrictEqual } from 'node:util';
 import { groupBy } from '../../core/group-by.ts';
-import type { LimitsEdit } from '../../core/limits-edit.ts';
+import { type LimitsEdit, listAllChanges } from '../../core/limits-edit.ts';
 import { pace } from '../../runtime/pacer.ts';
 import type { Watch } from '../replica/replica.ts';
 import { identifyLimit, indexLastChanges, type LastChange, listBaselines } from './last-changes.ts';
@@ -13,7 +13,7 @@ export interface ChangeIndex {
   readonly editsByDomain: ReadonlyMap<string, readonly LimitsEdit[]>;
   /** See `indexLastChanges`. */
   readonly changes: ReadonlyMap<string, LastChange>;
-  /** The entries of `changes`, but only the latest for a limit that took over from others. */
+  /** For the dashboards: only the latest change of each limit, which may be an entry of a blocklist. */
   readonly latest: readonly (readonly [id: string, LastChange])[];
   readonly watch: Watch;
 }
@@ -34,9 +34,16 @@ export async function updateChangeIndex(
   const latest = new Map<string, readonly [string, LastChange]>();
   for (const [domain, own] of editsByDomain) {
     await pace();
-    const found = [...indexLastChanges(own, cutsByDomain.get(domain))];
-    for (const [id, change] of found) changes.set(id, change);
-    for (const entry of found.sort(([, a], [, b]) => a.atMs - b.atMs))
+    const cuts = cutsByDomain.get(domain);
+    const judged = indexLastChanges(own, cuts);
+    for (const [id, change] of judged) changes.set(id, change);
+    const shown = own.some(({ blocklistChanges }) => blocklistChanges)
+      ? indexLastChanges(
+          own.map((edit) => ({ ...edit, limits: listAllChanges(edit) })),
+          cuts,
+        )
+      : judged;
+    for (const entry of [...shown].sort(([, a], [, b]) => a.atMs - b.atMs))
       latest.set(identifyLimit(domain, entry[1].rule), entry);
   }
   await pace();

@@ -6,7 +6,7 @@ import {
   sumMinutes,
 } from '../../core/counting/limit-history.ts';
 import { convertRequests, measureLimit } from '../../core/limit-size.ts';
-import { describeEdit, type LimitsEdit } from '../../core/limits-edit.ts';
+import { describeEdit, type LimitsEdit, listAllChanges } from '../../core/limits-edit.ts';
 import { applyLimitChange, type LimitChange } from '../../core/rules/overridden-limits.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { WallMs } from '../../core/time.ts';
@@ -36,7 +36,7 @@ export function findLeftoverCause(facts: OverrideFacts, now: WallMs): string | n
       limits.flatMap(({ domain, rule }) => (domain === edit.domain ? rule.path : [])),
     );
     // An override that applies to no limit may have lost its limit in this edit.
-    const edited = edit.limits.find(({ rule, name, isAdded }) =>
+    const edited = listAllChanges(edit).find(({ rule, name, isAdded }) =>
       limits.length === 0 ? [rule, name].includes(change.rule) : paths.has(rule) && !isAdded,
     );
     if (edited) return `The limit ${describeEdit(edited, edit.atMs)}, after the override was set`;

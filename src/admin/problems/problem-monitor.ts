@@ -10,7 +10,8 @@ import type { ReplicationHealth } from '../../customers/replication/replication-
 import type { RuleSource } from '../../limiter/rule-source.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Telemetry } from '../../telemetry/telemetry.ts';
-import { LimitMonitor, type LimitMonitorDependencies } from '../judge/limit-monitor.ts';
+import type { LimitMonitorDependencies } from '../judge/judgment.ts';
+import { LimitMonitor } from '../judge/limit-monitor.ts';
 import type { Replica } from '../replica/replica.ts';
 import { RecentFallbackRatio } from './fallback-ratio.ts';
 import { findLocalProblems, type NoticeDependencies } from './find-problems.ts';

@@ -78,6 +78,9 @@ export interface Episode {
   };
   /** Why the rejections may be harmless. */
   readonly doubt?: string;
+  /** Only in a domain's history: the edit that was nearest to the start, and a hash of the blamed blocklist's name. */
+  readonly editMs?: WallMs;
+  readonly listHash?: number;
 }
 
 /**

@@ -59,7 +59,8 @@ export interface Transition {
 }
 
 export function toEdit({ id, domain, atMs, fingerprint, summary }: Transition): RecordedEdit {
-  return { id, domain, atMs, fingerprint, limits: summary?.limits ?? [] };
+  const { limits = [], blocklistChanges } = summary ?? {};
+  return { id, domain, atMs, fingerprint, limits, ...(blocklistChanges && { blocklistChanges }) };
 }
 
 /**

@@ -8,7 +8,7 @@ import type { Telemetry } from '../../telemetry/telemetry.ts';
 export interface DiagnosisSources {
   readonly telemetry: Pick<Telemetry, 'findProblems' | 'listMissingKeys'>;
   readonly unmatched: UnmatchedLog;
-  readonly traffic: Pick<TrafficRecorder, 'drain'>;
+  readonly traffic: Pick<TrafficRecorder, 'drain' | 'drainCalls'>;
   readonly health: { readonly isDraining: boolean };
 }
 
@@ -21,6 +21,7 @@ export function createDiagnose(sources: DiagnosisSources): Replica['diagnose'] {
       unmatched: unmatched.list(),
       isDraining: health.isDraining,
       traffic: watch ? sources.traffic.drain(watch.baselines) : [],
+      calls: watch ? sources.traffic.drainCalls() : [],
       watched: unmatched.watched.listTotals(),
       missingKeys: telemetry.listMissingKeys(),
     };

@@ -47,6 +47,7 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
     wallNow,
   });
   registerProblemMetrics(telemetry, monitor);
+  const domainTraffic = monitor.limits.blocklists.traffic;
   const poller = new Poller(() => void monitor.poll());
   return {
     listen: async () => {
@@ -55,9 +56,9 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
         const { HistoryStore } = await import('../../admin/judge/history-store.ts');
         shared = openSharedRedis(settings.redis, settings);
         const { keyPrefix } = settings.counters;
-        traffic.share(
-          new HistoryStore({ ...shared, keyPrefix, hashValue: getValueHasher(settings) }),
-        );
+        const options = { ...shared, keyPrefix, hashValue: getValueHasher(settings) };
+        traffic.share(new HistoryStore(options));
+        domainTraffic.share(new HistoryStore(options, 'domains'));
         const history = new HistoryStream(formatKeys(shared.key), shared.redis);
         findLastImport = createImportFinder(history, monotonicNow);
       }
@@ -66,7 +67,7 @@ export function createProblemTask(settings: Settings, context: ReplicaContext): 
     },
     close: async () => poller.stop(),
     flush: async () => {
-      await traffic.flush();
+      await Promise.all([traffic.flush(), domainTraffic.flush()]);
       shared?.redis.close();
     },
   };

@@ -227,6 +227,7 @@ export class WorkerPool {
       unmatched: results.flatMap((result) => result.unmatched),
       isDraining: this.count('draining') > 0,
       traffic: results.flatMap((result) => result.traffic),
+      calls: results.flatMap((result) => result.calls),
       watched: results.flatMap((result) => result.watched),
       missingKeys: results.flatMap((result) => result.missingKeys),
     };

@@ -93,7 +93,7 @@ async function run(given: Case) {
       watches.push(watch);
       const watched = watch.descriptors.flatMap(({ id }) => times(2, [id, unmatched]));
       const missingKeys = missing > 0 ? times(2, ['shop', missing]) : [];
-      return { traffic: recorded, watched, missingKeys } as unknown as Diagnosis;
+      return { traffic: recorded, calls: [], watched, missingKeys } as unknown as Diagnosis;
     });
   }
   return { monitor, watches, history: traffic.find('shop', 'user') };
@@ -425,4 +425,18 @@ test.each<[string, Step[], number]>([
 ])('an ongoing loss is stored again %s', async (_, steps, ageSeconds) => {
   const seenMs = NOW + 20_000 - 1000 * ageSeconds;
   expect((await run({ steps })).history?.episode?.seenMs).toBe(seenMs);
+});
+
+test.each<[string, Partial<EditedLimit>, number]>([
+  ['a network that 0.15.0 recorded', { previous: null, isAdded: true }, 0],
+  ['a network that 0.15.0 recorded beside a limit', { isAdded: true }, 0],
+  ['a cut of its number', {}, 1],
+])("a blocklist's own history, after %s", async (_, change, problems) => {
+  const rule = 'ip_10.0.0.0/8';
+  const { monitor } = await run({
+    shop: '{ key: ip, cidr: [10.0.0.0/8], rate_limit: { unit: minute, requests_per_unit: 0 } }',
+    edits: [edit(1, { rule, ...change })],
+    steps: [{ allowed: 0, rejected: 200, newly: 200, clients: 9, hit: 9, rules: [rule] }],
+  });
+  expect(monitor.problems).toHaveLength(problems);
 });

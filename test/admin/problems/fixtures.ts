@@ -169,4 +169,5 @@ export const HEALTHY_DIAGNOSIS = {
   traffic: [],
   watched: [],
   missingKeys: [],
+  calls: [],
 };

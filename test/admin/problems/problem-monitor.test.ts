@@ -50,6 +50,7 @@ function start(setup: Setup = {}) {
       traffic: [],
       watched: [],
       missingKeys: [],
+      calls: [],
       ...rest,
     };
     const diagnose = rest.fails ? refuse : async () => diagnosis;

@@ -59,6 +59,18 @@ const withPlans = (requests: number) => ({
 
 export const SIMULATED_FIXES: readonly SimulatedFix[] = [
   {
+    name: "the users' network is removed from a blocklist",
+    ...HARM,
+    follows: ['wrong-limit: If the status names a blocklist'],
+    limits: `domain: shop\ndescriptors: [{ key: remote_address, cidr: [192.0.2.1, 192.0.2.2], ${perMinute(0)} }]`,
+    traffic: [ADDRESSES],
+    rule: 'remote_address_192.0.2.1/32+more',
+    events: {
+      [ONSET]: (fleet) => fleet.reload('.2]', '.2, 10.0.0.0/8]'),
+      [FIXED_AT]: (fleet) => fleet.reload(', 10.0.0.0/8', ''),
+    },
+  },
+  {
     name: 'plans that have ended are set again',
     ...withPlans(6),
     follows: ['wrong-limit: If the limit has plans'],

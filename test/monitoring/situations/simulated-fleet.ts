@@ -184,8 +184,8 @@ class SimulatedFleet {
   }
 }
 
-/** Starts a Redis for the enclosing suite's records of edits, and returns a function that plays a situation. */
-export function useSimulatedFleet() {
+/** Starts a Redis for the enclosing suite's records of edits, and returns a function that creates a fleet. */
+export function useFleetFactory() {
   const resources = new AsyncDisposableStack();
   let client: Redis;
   let fleets = 0;
@@ -194,8 +194,14 @@ export function useSimulatedFleet() {
     client = resources.adopt(new Redis(port, '127.0.0.1'), (redis) => redis.disconnect());
   });
   afterAll(() => resources.disposeAsync());
+  return (limits: string) => new SimulatedFleet(client, `${++fleets}:`, limits);
+}
+
+/** Returns a function that plays a situation. */
+export function useSimulatedFleet() {
+  const createFleet = useFleetFactory();
   return async (situation: Situation) => {
-    using fleet = new SimulatedFleet(client, `${++fleets}:`, situation.limits);
+    using fleet = createFleet(situation.limits);
     return await play(fleet, situation);
   };
 }

@@ -90,6 +90,7 @@ export function createReplica(name: string, shared: Shared) {
     findLastImport: async () => shared.lastImport,
     listEdits: () => edits.list(),
   });
+  monitor.limits.blocklists.traffic.share(shared.histories);
   registerProblemMetrics(telemetry, monitor, now);
   const page = { rulesMax: 500, overrides, isGlobalShadowMode: false, isGlobalQuotaMode: false };
   telemetry.addSection((tags) => renderRuleMetrics(rules.current, page, tags));

@@ -138,7 +138,7 @@ const COURSES: readonly Course[] = [
           7: append('192.0.2.67'),
         },
       ),
-      first: [0, 60],
+      first: [180, 200],
       last: [8 * 60, 8 * 60],
     }),
   ),

@@ -1,0 +1,102 @@
+/** Keeps each domain's history of calls, and reports a loss in the name of the blocklist that caused it. */
+
+import { isBlocklist } from '../../core/counting/blocklist.ts';
+import {
+  createCounts,
+  type Episode,
+  MINUTE_MS,
+  sumMinutes,
+} from '../../core/counting/limit-history.ts';
+import { hashSampledClient } from '../../core/counting/lowest-hashes.ts';
+import type { DomainCalls } from '../../core/counting/recorded-traffic.ts';
+import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { formatLimitName } from '../../core/rules/limit-name.ts';
+import type { Rule } from '../../core/rules/rule.ts';
+import type { WallMs } from '../../core/time.ts';
+import { pace } from '../../runtime/pacer.ts';
+import type { ChangeIndex } from './change-index.ts';
+import { describeDomainLoss } from './describe-verdict.ts';
+import { judgeDomainLoss, LOSS_MINUTES } from './domain-loss.ts';
+import type { Judgment, LimitMonitorDependencies } from './judgment.ts';
+import { selectTarget } from './remedy.ts';
+import { isRejecting, TrafficHistory } from './traffic-history.ts';
+
+/** No limit has this path. */
+const WHOLE_DOMAIN = '';
+
+export class BlocklistMonitor {
+  /** The domains have their own table, so that they take no places from the limits. */
+  readonly traffic: TrafficHistory;
+  readonly #deps: LimitMonitorDependencies;
+  /** By domain. Only a loss has a judgment. */
+  judgments: ReadonlyMap<string, Judgment> = new Map();
+
+  constructor(deps: LimitMonitorDependencies) {
+    this.#deps = deps;
+    this.traffic = new TrafficHistory(deps);
+  }
+
+  async record(calls: readonly DomainCalls[], atMs: WallMs): Promise<void> {
+    for (const { domain, allowed, rejected } of calls) {
+      const counts = { ...createCounts(), allowed, rejected };
+      this.traffic.add([{ domain, rule: WHOLE_DOMAIN, window: '', counts, histogram: [] }], atMs);
+      await pace();
+    }
+  }
+
+  async judgeAll({ editsByDomain }: ChangeIndex): Promise<void> {
+    const judgments = new Map<string, Judgment>();
+    for (const { domain, ...activity } of this.traffic.listLimits().values()) {
+      const rules = this.#deps.rules.current?.domains.get(domain);
+      if (rules === undefined || !isRejecting(activity, this.#deps.wallNow())) continue;
+      const judgment = this.#judge(rules, editsByDomain.get(domain)?.map(({ atMs }) => atMs) ?? []);
+      if (judgment !== null) judgments.set(domain, judgment);
+      await pace();
+    }
+    this.judgments = judgments;
+  }
+
+  #judge(rules: DomainRules, editTimes: readonly WallMs[]): Judgment | null {
+    const [{ domain }, { active }, now] = [rules, this.#deps.overrides, this.#deps.wallNow()];
+    const history = this.traffic.find(domain, WHOLE_DOMAIN);
+    const loss = history && judgeDomainLoss(history, editTimes, now);
+    const list = loss && this.#findCause(rules, loss);
+    if (!loss || !list) return null;
+    const { ratio, ...episode } = { listHash: hashName(list), ...loss };
+    if (episode.seenMs !== history.episode?.seenMs || episode.doubt !== history.episode.doubt)
+      this.traffic.remember({ domain, rule: WHOLE_DOMAIN }, { episode });
+    // The loss goes on behind an override, so that it returns if the override ends before the edit is reverted.
+    const applied = active.applyRuleOverride(domain, list);
+    if (applied.limit.capacity > 0 || active.find(domain)?.forced === 'open') return null;
+
+    const problem = describeDomainLoss(selectTarget(rules, list, applied !== list), loss, now);
+    // A new first entry changes a list's path, and a new label would restart the alert.
+    const rule = this.judgments.get(domain)?.verdict.rule ?? list.path;
+    const { text, commands: undo = [] } = problem;
+    const [verdict, harmRatio] = loss.doubt ? (['doubt', 0] as const) : (['harm', ratio] as const);
+    const common = { domain, rule, isShared: false };
+    return { verdict: { ...common, verdict, harmRatio, text, undo }, problems: [problem] };
+  }
+
+  /** Returns the list that was blamed when the loss began, or else the one whose requests have risen most since. */
+  #findCause(
+    { domain, rules }: DomainRules,
+    { startMs, seenMs, listHash }: Episode,
+  ): Rule | undefined {
+    const lists = rules.filter((rule) => isBlocklist(rule) && !rule.shadowMode);
+    const blamed = lists.filter((list) => hashName(list) === listHash);
+    const rises = (blamed.length > 0 ? blamed : lists).map((list) => {
+      const history = this.#deps.traffic.find(domain, list.path) ?? { minutes: [] };
+      const countBefore = (endMs: WallMs): number => {
+        const { rejected, spared } = sumMinutes(history, endMs - LOSS_MINUTES * MINUTE_MS, endMs);
+        return rejected + spared;
+      };
+      return { list, rise: countBefore(seenMs) - countBefore(startMs) };
+    });
+    return rises.sort((a, b) => b.rise - a.rise)[0]?.list;
+  }
+}
+
+function hashName(list: Rule): number {
+  return hashSampledClient(formatLimitName(list));
+}

@@ -1,0 +1,84 @@
+/**
+ * Finds harm that a blocklist does. Every entry is meant to reject requests, so neither its form nor its rejections show
+ * a mistake. But if an entry is a load balancer or the users' network, the domain loses calls that it used to allow.
+ */
+import {
+  DAY_MS,
+  type Episode,
+  findStart,
+  JUDGED_MINUTES,
+  type LimitHistory,
+  MINUTE_MS,
+} from '../../core/counting/limit-history.ts';
+import type { WallMs } from '../../core/time.ts';
+import { HARM_RATIO, MOST_RATIO } from './facts.ts';
+import { findEpisode, listRates } from './minutes.ts';
+import { findUsualRates, isMuch, REPORTING_MS, USUAL_MINUTES } from './without-change.ts';
+
+/** Listed clients send in bursts, which can meet a lull for a minute or two. */
+export const LOSS_MINUTES = 3;
+const SPARSE_LOSS_MINUTES = 8;
+
+export interface DomainLoss extends Episode {
+  /** The fraction of the usual calls that the domain has lost. */
+  readonly ratio: number;
+}
+
+/** In `history`, `rejected` counts only the calls that a blocklist rejected. A page never becomes a ticket. */
+export function judgeDomainLoss(
+  history: LimitHistory,
+  editTimes: readonly WallMs[],
+  now: WallMs,
+): DomainLoss | undefined {
+  const endMs = findStart(now - REPORTING_MS, MINUTE_MS);
+  const losses = [
+    holdLoss(history, endMs, now),
+    findLoss(history, editTimes, LOSS_MINUTES, endMs),
+    findLoss(history, editTimes, SPARSE_LOSS_MINUTES, endMs),
+  ].filter((loss) => loss !== null);
+  return losses.find(({ doubt }) => doubt === undefined) ?? losses[0];
+}
+
+/** Each of the `length` minutes before `endMs` must have both fewer allowed calls and more rejected ones than usual. */
+function findLoss(
+  history: LimitHistory,
+  editTimes: readonly WallMs[],
+  length: number,
+  endMs: WallMs,
+): DomainLoss | null {
+  const startMs = endMs - length * MINUTE_MS;
+  // Without an edit, a listed bot has only surged as the users left.
+  const [editMs] = editTimes
+    .filter((atMs) => atMs > startMs - JUDGED_MINUTES * MINUTE_MS)
+    .sort((a, b) => Math.abs(a - startMs) - Math.abs(b - startMs));
+  if (editMs === undefined) return null;
+  const fromMs = Math.max(history.sinceMs, startMs - USUAL_MINUTES * MINUTE_MS);
+  const usual = findUsualRates(listRates(history, fromMs, startMs), 1);
+  const losses = listRates(history, startMs, endMs).map(({ allowed, rejected }) =>
+    rejected - usual.rejected > HARM_RATIO * usual.allowed ? usual.allowed - allowed : 0,
+  );
+  const loss = Math.min(...losses);
+  if (!isMuch(loss, usual, length)) return null;
+  const ratio = loss / usual.allowed;
+  const doubt = ratio <= MOST_RATIO && { doubt: 'partial' };
+  return { startMs, seenMs: endMs, editMs, usual, ratio, ...doubt };
+}
+
+/**
+ * Holds a loss for up to a day, whatever edits follow. Unlike a limit's loss, it does not depend on the rejected share of
+ * all calls, which listed bots dilute by day and inflate by night. To resume, a loss must show in several minutes again.
+ */
+function holdLoss(history: LimitHistory, endMs: WallMs, now: WallMs): DomainLoss | null {
+  const ongoing = findEpisode(history, now);
+  if (ongoing?.usual === undefined || now - ongoing.startMs > DAY_MS) return null;
+  const { usual, seenMs } = ongoing;
+  const hasEnded = seenMs < endMs - MINUTE_MS;
+  const fromMs = endMs - (hasEnded ? LOSS_MINUTES : 1) * MINUTE_MS;
+  const ratios = listRates(history, fromMs, endMs).map(({ allowed, rejected }) => {
+    // Half of each threshold keeps the verdict steady. A minute without an allowed call shows no repair.
+    const rejectsMore = rejected - usual.rejected > (HARM_RATIO / 2) * allowed;
+    return rejectsMore || (allowed === 0 && !hasEnded) ? 1 - allowed / usual.allowed : 0;
+  });
+  const ratio = Math.min(...ratios);
+  return ratio > HARM_RATIO / 2 ? { ...ongoing, seenMs: endMs, ratio } : null;
+}
