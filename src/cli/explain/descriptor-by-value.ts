@@ -9,7 +9,7 @@ const ALTERNATIVES_SHOWN_MAX = 5;
 const ADDRESS_ENTRY = /(?:^|,)(?:masked_)?remote_address=/;
 
 /** The evidence that a descriptor is the one meant. Without any, the value may well be a mistyped key. */
-const Evidence = { NONE: 0, ADDRESS: 1, USED: 2, OVER: 3, LOCKED_OUT: 4 } as const;
+const Evidence = { NONE: 0, ADDRESS: 1, USED: 2, OVER: 3, BANNED: 4, LOCKED_OUT: 5 } as const;
 
 /** Returns the likeliest descriptor, or null. Prints the choice and the alternatives to stderr. */
 export async function findDescriptorByValue(
@@ -50,11 +50,11 @@ export async function findDescriptorByValue(
 
 function weighEvidence({ descriptor, counters }: FoundDescriptor, isAddress: boolean): number {
   if (counters.some(({ blockedUntil }) => blockedUntil !== undefined)) return Evidence.LOCKED_OUT;
-  if (counters.some(({ isOver, capacity, isBlocked }) => isBlocked || (isOver && capacity > 0)))
-    return Evidence.OVER;
   // A nested ban covers only some of an address's requests.
   const isBanned = counters.some(({ capacity, isTrial }) => capacity === 0 && !isTrial);
-  if (isAddress && isBanned && /^remote_address=[^,]*$/.test(descriptor)) return Evidence.OVER;
+  if (isAddress && isBanned && /^remote_address=[^,]*$/.test(descriptor)) return Evidence.BANNED;
+  if (counters.some(({ isOver, capacity, isBlocked }) => isBlocked || (isOver && capacity > 0)))
+    return Evidence.OVER;
   if (counters.some(({ used = 0 }) => used > 0)) return Evidence.USED;
   return isAddress && ADDRESS_ENTRY.test(descriptor) ? Evidence.ADDRESS : Evidence.NONE;
 }

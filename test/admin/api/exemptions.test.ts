@@ -42,6 +42,26 @@ test('an exemption works from another file of a merged domain, and /rlconfig sho
   expect(await rules.text()).toMatch(/^shop.remote_address_10.1.2.3: .*, exempt: true$/m);
 });
 
+const BAN = 'rate_limit: { unit: year, requests_per_unit: 0 }';
+
+test.each([
+  ['a ban above an exceeded limit', BAN, '', 'remote_address=10.1.2.3'],
+  ['a lockout above a ban', BAN, 'block_for: 1h,', MASKED],
+  ['an exceeded limit above a ban in shadow mode', `${BAN}, shadow_mode: true`, '', MASKED],
+  [
+    'an exceeded limit above a nested ban',
+    `descriptors: [{ key: a, value: b, ${BAN} }]`,
+    '',
+    MASKED,
+  ],
+])('explain ranks %s', { tags: 'slow' }, async (_, ban, lockout, descriptor) => {
+  const { weir, allowed } = await startReplica(
+    `domain: shop\ndescriptors: [${ANONYMOUS.replace('unit:', `${lockout} unit:`)}, { key: remote_address, cidr: [10.1.2.3], ${ban} }]`,
+  );
+  await allowed(REQUEST, 4);
+  expect((await weir('explain', 'shop', '10.1.2.3')).join()).toContain(`explains ${descriptor}.`);
+});
+
 describe.each(FORMS)('with $form', ({ form, body, cause, label }) => {
   const warning = `anonymous does not apply to this client's requests that match remote_address=10.0.0.0/8, which ${cause}`;
 
