@@ -83,6 +83,11 @@ describe('a likely mistake gets a warning', () => {
     ['several values as one', withValue('free, trial'), 'use values: [free, trial]'],
     ['a regular expression', withValue('/api/.*'), 'looks like a regular expression'],
     ['a network as a value', withValue('10.0.0.0/8'), 'use cidr: [10.0.0.0/8]'],
+    [
+      'a network among values',
+      withValue('x').replace('value: x', 'values: [192.0.2.7, 10.0.0.0/8]'),
+      'use cidr: [10.0.0.0/8]',
+    ],
     // Truncated files, as a full disk produces.
     ['nothing below rate_limit', EDGE.slice(0, EDGE.indexOf('      unit')), 'rate_limit is empty'],
     ['nothing below descriptors', 'domain: edge\ndescriptors:\n', 'descriptors is empty'],

@@ -84,9 +84,9 @@ export class RuleHints {
     // A descriptor with a value and no limit gets no warning, because it exempts that value from limits.
     if (Object.keys(item).every((own) => own === 'key')) hints.push(['', KEY_ONLY_WARNING]);
     const { key, value, values } = item;
-    const hint = typeof value === 'string' ? findValueHint(value, name) : null;
-    if (hint !== null) hints.push(['value', hint]);
     const [field, listed] = Array.isArray(values) ? ['values', values] : ['value', [value]];
+    const [hint] = listed.flatMap((entry) => findValueHint(asString(entry), name) ?? []);
+    if (hint !== undefined) hints.push([field, hint]);
     for (const warning of this.#deadValues.check(prefix, asString(key), listed.map(asString)))
       hints.push([field, warning]);
     for (const { label } of limits) {
