@@ -4,7 +4,7 @@ import { listLevels } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { isExemptingRule } from '../../core/verdict/lifting-rules.ts';
 import type { PredictedEntry } from './actions.ts';
-import { readRegex } from './conditions.ts';
+import { readCondition, readRegex } from './conditions.ts';
 import { select, toHeader } from './filter-effects.ts';
 import type { Findings } from './findings.ts';
 import type { Message } from './message.ts';
@@ -28,6 +28,10 @@ const HEADER_EVASIONS: ReadonlyMap<string, string> = new Map([
 
 /** A regular expression allows a query string if it mentions `?`, or ends with a repetition that can match one. */
 const QUERY_PATTERN = /\\\?|\[[^\]^]*\?|(?:\.|\\[CS]|\[\^[^\]?]*\])[*+][)?$]*$/;
+
+/** An open pattern accepts any start of a path, so a query string can supply the rest. */
+const OPEN_REGEX = /^(?:\(\?\w+\)|[\^(/])*(?:\.|\\C)[*+]\)?[^)$]/;
+const OPEN_WILDCARD = /^\/?\*./;
 
 const BYTE_COST = /^%(?:REQ|RESP)\(content-length\)%$|^%\w*BYTES_(?:RECEIVED|SENT)%$/i;
 
@@ -58,6 +62,10 @@ export function reportEvasions(
       if (forgery !== undefined && findUntrustedSource(entry, manager)) return forgery;
       return [forgery, hasLimit ? findEvasion(entry, manager, domain, earlier) : undefined];
     });
+    if (isSelectedByQuery(item, entries, exemptions, hasLimit))
+      evasions.push(
+        `:path includes the query string, so a client that adds one ${formatGain(exemptions)}. Use header_value_match with a prefix, or with an expression such as '[^?]*[.]css(\\?\\C*)?'`,
+      );
     if (hasLimit) evasions.push(findCostEvasion(item), findMatcherEvasion(item));
     else
       for (const name of select(item, 'actions', 'header_value_match', 'headers', 'name'))
@@ -88,20 +96,42 @@ function findCostEvasion(item: Message): string | undefined {
     : undefined;
 }
 
-/** Finds a matcher for `:path` that a query string defeats. */
-function findMatcherEvasion(item: Message): string | undefined {
-  const isDefeated = item
+function listPathMatchers(item: Message): Message[] {
+  return item
     .getList('actions')
     .flatMap((action) => action.getChild('header_value_match') ?? [])
     .filter((test) => !test.isFalse('expect_match'))
     .flatMap((test) => test.getList('headers'))
-    .filter((matcher) => matcher.getText('name') === ':path' && !matcher.isTrue('invert_match'))
-    .some((matcher) => {
-      const strings = matcher.getChild('string_match');
-      const regex = readRegex(matcher);
-      if (regex !== undefined) return !QUERY_PATTERN.test(regex);
-      return ['exact', 'suffix'].some((kind) => strings?.has(kind) || matcher.has(`${kind}_match`));
-    });
+    .filter((matcher) => matcher.getText('name') === ':path' && !matcher.isTrue('invert_match'));
+}
+
+/** Whether a query string can make any path exempt, as `?x=.css` does for the suffix `.css`. */
+function isSelectedByQuery(
+  item: Message,
+  entries: readonly PredictedEntry[],
+  exemptions: readonly Rule[],
+  hasLimit: boolean,
+): boolean {
+  const matchers = hasLimit ? [] : listPathMatchers(item);
+  const isOpen = (matcher: Message): boolean =>
+    /suffix|contains/.test(readCondition(matcher).kind) ||
+    OPEN_REGEX.test(readRegex(matcher) ?? '');
+  if (matchers.length > 0) return matchers.every(isOpen);
+  const key = entries.find(({ header }) => header === ':path')?.key;
+  return exemptions
+    .flatMap(({ position }) => (position === undefined ? [] : listLevels(position)))
+    .flatMap(({ spec }) => (spec.key === key ? (spec.values ?? spec.value) : []))
+    .some((value) => OPEN_WILDCARD.test(value));
+}
+
+/** Finds a matcher for `:path` that a query string defeats. */
+function findMatcherEvasion(item: Message): string | undefined {
+  const isDefeated = listPathMatchers(item).some((matcher) => {
+    const strings = matcher.getChild('string_match');
+    const regex = readRegex(matcher);
+    if (regex !== undefined) return !QUERY_PATTERN.test(regex);
+    return ['exact', 'suffix'].some((kind) => strings?.has(kind) || matcher.has(`${kind}_match`));
+  });
   return isDefeated
     ? ':path includes the query string, so adding ?x=1 evades this matcher. Use a prefix, or an expression that allows a query string: docs/guides/everyday-limits.md#limit-paths-that-match-a-pattern'
     : undefined;

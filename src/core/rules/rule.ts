@@ -25,7 +25,7 @@ export interface CustomStart {
 
 /** A descriptor's place in the limits file. The parent of a top-level descriptor has no parent and no key. */
 export interface RulePosition {
-  readonly spec: Pick<Entry, 'key' | 'value'>;
+  readonly spec: Pick<Entry, 'key' | 'value'> & { readonly values?: readonly string[] };
   readonly parent: RulePosition | null;
 }
 

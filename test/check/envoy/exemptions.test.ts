@@ -28,6 +28,14 @@ const matching = (name: string, exact: string): object =>
       headers: [is(name, { exact })],
     },
   });
+const byPath = (match: object): object =>
+  item({
+    header_value_match: {
+      descriptor_key: 'user',
+      descriptor_value: 'a',
+      headers: [is(':path', match)],
+    },
+  });
 const SITE = constant('site');
 const SITE_RULE = rule('site', { rate_limit: { name: 'site', unit: 'day', requests_per_unit: 3 } });
 const ADDRESS = item({ remote_address: {} });
@@ -67,6 +75,11 @@ describe.each([
     ['one of two headers', [tenant], [item(header('tenant'), header('user'))], {}, 'x-tenant'],
     ['a verified header', [admin], [item(SUBJECT)], AUTHENTICATED],
     ['an exact path', [anyone], [HEALTH], {}],
+    ['the end of a path', [anyone], [byPath({ suffix: '.css' })], {}, `query string.*${gain}`],
+    ['an open expression', [anyone], [byPath({ safe_regex: { regex: '.*[.]js' } })], {}, gain],
+    ['a closed expression', [anyone], [byPath({ safe_regex: { regex: '[^?]*[.]js' } })], {}],
+    ['a wildcard', [{ ...anyone, values: ['/a', '*.js'] }], [item(readHeader(':path'))], {}, gain],
+    ['a prefix', [{ ...anyone, value: '/static/*' }], [item(readHeader(':path'))], {}],
     ['a host', [admin], [item(readHeader(':authority'))], {}],
     ['an address after authentication', [network], [ADDRESS], AUTHENTICATED],
     ['a forwarded address', [network], [ADDRESS], { manager: { use_remote_address: false } }, gain],

@@ -47,6 +47,7 @@ export interface Adaptation extends Configuration {
 
 const EVERYDAY = 'guides/everyday-limits.md';
 const NOTES = 'reference/recipe-notes.md';
+const STATIC_FILE = String.raw`[^?]*[.]css(\?\C*)?`;
 const ANN = { 'x-user-id': 'ann' };
 const BOB = { 'x-user-id': 'bob' };
 const fromAddress = (address: string) => ({ 'x-forwarded-for': address });
@@ -412,6 +413,14 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     steps: [
       { headers: { 'x-api-key-id': 'k1' }, allowed: 20 },
       { headers: { 'x-api-key': 'demo-key-1' }, allowed: 100 },
+    ],
+  },
+  {
+    follows: [`Use the expression ${STATIC_FILE.replaceAll(/[*[]/g, '')}`],
+    ...lowerLimits({ ...EXEMPTION, envoy: EXEMPTION.envoy.replace(/\/healthz[^']+/, STATIC_FILE) }),
+    steps: [
+      { path: '/login?x=.css', headers: ANN, allowed: 3 },
+      { path: '/a.css?v=1', headers: ANN, allowed: 4, hasRoomLeft: true },
     ],
   },
   {
