@@ -81,7 +81,7 @@ export function reportEvasions(
     findings.add(
       'evasion',
       first.item,
-      `this address limit does not count the requests that '${authentication.name}' rejects, so a client can guess credentials freely. Send the item from an earlier filter: docs/guides/ip-addresses.md#add-a-filter-before-authentication`,
+      `this address limit does not count the requests that '${authentication.name}' rejects, so a client can guess credentials freely. Keep this item, and add an address limit with its own descriptor to an earlier filter: docs/guides/ip-addresses.md#add-a-filter-before-authentication`,
     );
 }
 

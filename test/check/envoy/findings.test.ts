@@ -421,7 +421,7 @@ const EXACT = { name: ':path', exact_match: '/a' };
 
 test.each<Row>([
   ['an address after api_key_auth', byAddress(apiKeys(false), LIMITER), "'api_key_auth' rejects"],
-  ['an address after ext_authz', byAddress(SCRIPT, AUTHZ, LIMITER), "'ext_authz' rejects"],
+  ['an address after ext_authz', byAddress(SCRIPT, AUTHZ, LIMITER), "'ext_authz' rejects.*Keep"],
   ['an address before authentication', { ...byAddress(LIMITER, AUTHZ, buildFilter({}, 'second')) }],
   ['an address where authentication is off', { ...byAddress(AUTHZ, LIMITER), host: OFF }],
   [

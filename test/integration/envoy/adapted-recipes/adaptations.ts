@@ -141,10 +141,10 @@ function exemptFromBothCalls(title: string): Configuration {
   return { envoy: stringify(config), limits: stringify(file) };
 }
 
-function admitAnonymousClients(): Configuration {
+function admitAnonymousClients(...others: Configuration[]): Configuration {
   const block = readCodeBlock(NOTES, 'present_match');
   const { routes: _, ...settings } = parse(block);
-  const { envoy, limits } = combineRecipes(ANONYMOUS, {
+  const { envoy, limits } = combineRecipes(ANONYMOUS, ...others, {
     envoy: PER_KEY.envoy + readCodeBlock('guides/recipes.md', 'api_key_auth') + block,
     limits: PER_KEY.limits.replace('name: per-key,', '$& replaces: [{ name: anonymous }],'),
   });
@@ -413,6 +413,15 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     steps: [
       { headers: { 'x-api-key-id': 'k1' }, allowed: 20 },
       { headers: { 'x-api-key': 'demo-key-1' }, allowed: 100 },
+    ],
+  },
+  {
+    follows: ['keep an anonymous limit in your main list'],
+    ...admitAnonymousClients(separateDescriptors('Limit each address on every path')),
+    steps: [
+      { allowed: 20 },
+      { headers: { 'x-api-key': 'demo-key-1' }, allowed: 70, hasRoomLeft: true },
+      { headers: { 'x-api-key': 'wrong' }, allowed: 9, status: 401 },
     ],
   },
   {
