@@ -40,12 +40,15 @@ export function formatConditions(item: Message): string[] {
 
 function formatMatcher(matcher: Message, subject: string): string {
   const { kind, text, ignoresCase, isNegated } = readCondition(matcher);
-  const start = `${subject} ${VERBS[kind][isNegated ? 1 : 0]}`;
-  if (kind === 'present') return start;
+  const verb = VERBS[kind][isNegated ? 1 : 0];
+  if (kind === 'present') return `${subject} ${verb}`;
+  // A request without the header fails an inverted matcher too.
+  const needsHeader =
+    isNegated && !/^(?::|host$)/.test(subject) && !matcher.isTrue('treat_missing_header_as_empty');
   const value = kind === 'other' ? readRegex(matcher) : text;
   const shown =
     value !== undefined && PUBLIC_HEADERS.has(subject)
       ? `'${value.replace(QUERY_VALUES, HIDDEN)}'`
       : HIDDEN;
-  return `${start} ${shown}${ignoresCase ? ' (any case)' : ''}`;
+  return `${subject} ${needsHeader ? 'is present and ' : ''}${verb} ${shown}${ignoresCase ? ' (any case)' : ''}`;
 }

@@ -145,6 +145,14 @@ test.each<[string, object]>([
     matching([{ name: ':authority', suffix_match: 'a', invert_match: true }]),
   ],
   [
+    'only if a is present and is not <hidden>',
+    matching([{ ...is('a', SECRET), invert_match: true }]),
+  ],
+  [
+    'only if a is not <hidden>',
+    matching([{ ...is('a', SECRET), invert_match: true, treat_missing_header_as_empty: true }]),
+  ],
+  [
     'only if a is <hidden> and b is absent',
     matching([is('A', SECRET), { name: 'b', present_match: false }]),
   ],
