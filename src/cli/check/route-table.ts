@@ -126,10 +126,10 @@ function mergeVariants(variants: readonly string[]): string {
 }
 
 function formatLimit(
-  { displayName, limit, burst, shadowMode, replaces, exempt }: DescriptorReport['limits'][number],
-  isNamed: boolean,
+  { limit, burst, shadowMode, replaces, exempt }: DescriptorReport['limits'][number],
+  label: string | null,
 ): Row {
-  const name = isNamed ? ` (${displayName})` : '';
+  const name = label === null ? '' : ` (${label})`;
   if (exempt)
     return { text: `exempt${name}`, details: ['lifts every limit of the call except bans'] };
   return {
@@ -141,7 +141,12 @@ function formatLimit(
 /** `item` has the cost and conditions, which apply to all of the descriptor's limits. */
 function listRows(descriptor: DescriptorReport, item: string): Row[] {
   const { suppliesLimit, limits, limitCount, partial, knownDomain } = descriptor;
-  const rows = limits.map((limit) => formatLimit(limit, limitCount > 1 || partial));
+  const namesakes = groupBy(limits, ({ displayName }) => displayName);
+  const rows = limits.map((limit) => {
+    // A partner's rule is often a copy of the general one, so only its path says whose limit it is.
+    const label = namesakes.get(limit.displayName)?.length === 1 ? limit.displayName : limit.rule;
+    return formatLimit(limit, limitCount > 1 || partial ? label : null);
+  });
   if (limitCount > limits.length) rows.push({ text: `and ${limitCount - limits.length} more` });
   if (suppliesLimit) rows.unshift({ text: 'supplied by Envoy' });
   if (rows.length === 0 && knownDomain) return [{ text: 'no limit' }];

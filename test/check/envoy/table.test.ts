@@ -18,12 +18,18 @@ const listRows = (limits: object, ...routes: object[]) =>
   analyze(limits, buildBootstrap({ routes })).routes;
 
 const ANN = rule('user', { value: 'ann' });
+const DAILY = { rate_limit: { name: 'daily', unit: 'day', requests_per_unit: 3 } };
 
 test.each<[string, object[], string[]]>([
   ['every value', [rule('user')], ['3/day']],
   ['every value, by wildcard', [rule('user', { value: '*' })], ['3/day']],
   ['one value', [ANN], ['3/day (user=ann)', 'otherwise no limit']],
   ['one value and the rest', [ANN, rule('user')], ['3/day (user=ann)', '3/day (user)']],
+  [
+    'one value and the rest, under one name',
+    [{ ...ANN, ...DAILY }, rule('user', DAILY)],
+    ['3/day (user_ann)', '3/day (user)'],
+  ],
   ['an exemption', [rule('user', { rate_limit: { unlimited: true } })], ['unlimited']],
   ['no value', [rule('tenant')], ['no limit']],
 ])('the table shows limits that cover %s', (_, rules, texts) => {
