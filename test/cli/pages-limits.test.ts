@@ -52,7 +52,7 @@ test('the command and the tests in docs/guides/testing-limits.md pass', { tags: 
 /** One test for each limits file on the pages that show no results. */
 const TESTS: Readonly<Record<string, readonly Readonly<Record<string, string>>[]>> = {
   'README.md': [{ 'path=/checkout': '5 allowed, then rejected' }],
-  'docs/getting-started/concepts.md': [{ 'path=/login': '3 allowed, then rejected' }],
+  'docs/getting-started/concepts.md': [{ 'route=login': '3 allowed, then rejected' }],
   'docs/getting-started/envoy.md': [{ 'user=ann': '3 allowed, then rejected' }],
   'docs/guides/global-quotas.md': [{ 'route=api': '5000 allowed, then rejected' }],
   'docs/guides/high-availability.md': [{ 'user=ann': '100 allowed, then rejected' }],
