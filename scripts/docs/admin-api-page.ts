@@ -47,6 +47,15 @@ not serve plain gRPC.
 - A request can contain up to 5,000 fields and list items. Compressed requests are not supported.
 `;
 
+/** The page has these rows once. A field whose type or comment differs keeps its own row. */
+const COMMON_ROWS = [
+  '| `by` | string | The author of the change. |',
+  '| `reason` | string | The reason for the change. |',
+  '| `validateOnly` | bool | Dry run: returns the response without applying the change. |',
+  '| `pageToken` | string | The `nextPageToken` of the previous response. |',
+  '| `nextPageToken` | string | Empty on the last page. |',
+];
+
 const ERRORS = `## Error codes
 
 An error response has the form \`{"code": "…", "message": "…"}\`. The CLI prints the message and exits with status 1.
@@ -84,6 +93,7 @@ export function renderAdminApiPage(): string {
   });
   return [
     INTRODUCTION,
+    `## Common fields\n\n${formatTable('Field', COMMON_ROWS)}`,
     '## Methods\n\nA token with the `change` permission can also call the `read` methods.\n',
     `| Method | Service | Permission | Maximum request size |\n|---|---|---|---|\n${rows.join('')}`,
     ...methods.flatMap(({ name, input, output, parent }) => {
@@ -134,9 +144,24 @@ function formatFields(heading: string, message: DescMessage, comments: Comments)
     const alternatives = (field.oneof?.fields ?? []).filter((other) => other !== field);
     const names = alternatives.map(({ jsonName }) => `\`${jsonName}\``).join(' and ');
     const description = names === '' ? comment : `${comment} Cannot be combined with ${names}.`;
-    return `| \`${field.jsonName}\` | ${formatType(field)} | ${description.replaceAll('|', '\\|')} |\n`;
+    const name = `\`${field.jsonName}\``;
+    return {
+      name,
+      text: `| ${name} | ${formatType(field)} | ${description.replaceAll('|', '\\|')} |`,
+    };
   });
-  return `| ${heading} | Type | Description |\n|---|---|---|\n${rows.join('')}`;
+  const own = rows.map(({ text }) => text).filter((text) => !COMMON_ROWS.includes(text));
+  const common = rows.filter(({ text }) => COMMON_ROWS.includes(text)).map(({ name }) => name);
+  return [
+    ...(own.length === 0 ? [] : [formatTable(heading, own)]),
+    ...(common.length === 0
+      ? []
+      : [`[Common ${heading.toLowerCase()}s](#common-fields): ${common.join(', ')}.\n`]),
+  ].join('\n');
+}
+
+function formatTable(heading: string, rows: readonly string[]): string {
+  return `| ${heading} | Type | Description |\n|---|---|---|\n${rows.join('\n')}\n`;
 }
 
 const JSON_NAMES = new Map<string, string>(

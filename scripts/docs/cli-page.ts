@@ -1,5 +1,6 @@
 /** Generates docs/reference/cli.md from the command table. A test compares the file with this output. */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { CommandSpec } from '../../src/cli/command.ts';
 import { COMMANDS } from '../../src/cli/command-table.ts';
 import { buildProgram, findCommand, listExitCodes } from '../../src/cli/program.ts';
@@ -10,6 +11,19 @@ const INTRODUCTION = `# Command-line reference
 
 \`weir --help\` lists the commands, \`weir <command> --help\` describes one, and \`weir --version\` prints the version.
 Results go to stdout, and errors go to stderr. An option that does not apply to a command is an error.`;
+
+/** The page describes these once. A command that gives one of them another meaning keeps its own row. */
+const COMMON_NAME = /^`(?:domain|descriptor|--(?:server|token-file|json|reason|by|dry-run))[` ]/;
+const COMMON_ROWS = listRows('counter reset').filter(([name]) => COMMON_NAME.test(name));
+const HEADERS = ['Argument or option', 'Description'];
+const USAGE_ERROR = 'the arguments or settings are invalid';
+
+const COMMON_SECTION = `## Common arguments and options
+
+Each command's section names the common options that it takes. Unless that section says otherwise, exit code 2 means that
+${USAGE_ERROR}, and these descriptions apply:
+
+${formatTable(HEADERS, COMMON_ROWS)}`;
 
 const ENVIRONMENT = `## Environment variables
 
@@ -60,25 +74,41 @@ export function renderCliPage(): string {
     summary,
   ]);
   const sections = COMMANDS.map(formatCommand);
-  return `${[INTRODUCTION, formatTable(['Command', 'Purpose'], index), ENVIRONMENT, ...sections, OVERRIDES_SECTION, EDITS_SECTION, CONFIG_CHECK_SECTION].join('\n\n')}\n`;
+  return `${[INTRODUCTION, formatTable(['Command', 'Purpose'], index), COMMON_SECTION, ENVIRONMENT, ...sections, OVERRIDES_SECTION, EDITS_SECTION, CONFIG_CHECK_SECTION].join('\n\n')}\n`;
+}
+
+function listRows(name: string): (readonly [name: string, description: string])[] {
+  const { command } = findCommand(buildProgram(), name.split(' '));
+  const help = command.createHelp();
+  return [
+    ...command.registeredArguments.map(
+      (argument) => [`\`${argument.name()}\``, help.argumentDescription(argument)] as const,
+    ),
+    ...command.options.map(
+      (option) => [`\`${option.flags}\``, help.optionDescription(option)] as const,
+    ),
+  ];
 }
 
 function formatCommand(spec: CommandSpec): string {
   const { command } = findCommand(buildProgram(), spec.name.split(' '));
-  const help = command.createHelp();
-  const rows = [
-    ...command.registeredArguments.map((argument) => [
-      `\`${argument.name()}\``,
-      help.argumentDescription(argument),
-    ]),
-    ...command.options.map((option) => [`\`${option.flags}\``, help.optionDescription(option)]),
-  ];
+  const { own = [], common = [] } = Object.groupBy(listRows(spec.name), (row) =>
+    COMMON_ROWS.some((other) => isDeepStrictEqual(other, row)) ? 'common' : 'own',
+  );
+  // The usage line already names the arguments.
+  const flags = common.flatMap(([name]) => name.match(/--[a-z-]+/) ?? []).join(', ');
+  const exitCodes = listExitCodes(spec).filter(([, meaning]) => meaning !== USAGE_ERROR);
   return [
     `## weir ${spec.name}`,
-    `\`\`\`text\n${help.commandUsage(command)}\n\`\`\``,
+    `\`\`\`text\n${command.createHelp().commandUsage(command)}\n\`\`\``,
     quoteFlags(command.description()),
-    ...(rows.length === 0 ? [] : [formatTable(['Argument or option', 'Description'], rows)]),
-    formatTable(['Exit code', 'Meaning'], listExitCodes(spec)),
+    ...(own.length === 0 ? [] : [formatTable(HEADERS, own)]),
+    ...(flags === ''
+      ? []
+      : [
+          `[Common options](#common-arguments-and-options): ${quoteFlags(flags).replace('`--reason`', '$& (required)')}.`,
+        ]),
+    formatTable(['Exit code', 'Meaning'], exitCodes),
   ].join('\n\n');
 }
 
