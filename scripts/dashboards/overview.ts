@@ -190,10 +190,17 @@ const TRAFFIC: Row = {
       unit: 'reqps',
       thresholds: neutral('answers-fail'),
       min: 0,
-      queries: RESPONSES.map(({ answer, ...style }) => ({
-        expr: `sum(rate(weir_answers_total{${JOB},answer="${answer}"}${RATE_INTERVAL})) > 0`,
-        ...style,
-      })),
+      queries: [
+        ...RESPONSES.map(({ answer, ...style }) => ({
+          expr: `sum(rate(weir_answers_total{${JOB},answer="${answer}"}${RATE_INTERVAL})) > 0`,
+          ...style,
+        })),
+        {
+          expr: `sum(rate(weir_exempt_calls_total{${JOB}}${RATE_INTERVAL})) > 0`,
+          legend: 'of these, exempt',
+          color: 'text',
+        },
+      ],
     },
     {
       kind: 'timeseries',

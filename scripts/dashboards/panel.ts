@@ -6,7 +6,7 @@ export const RUNBOOKS = 'https://weir.example/docs/runbooks.md';
 /** Grafana unit IDs. */
 export type Unit = 'none' | 'reqps' | 'ops' | 'percentunit' | 's' | 'ms' | 'bytes';
 
-type Color = 'green' | 'orange' | 'red' | 'blue' | 'yellow' | 'purple';
+type Color = 'text' | 'green' | 'orange' | 'red' | 'blue' | 'yellow' | 'purple';
 
 /** The color of values at or above `from`. In the first step, `from` is null: it has no lower bound. */
 export interface Step {

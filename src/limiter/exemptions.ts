@@ -2,13 +2,22 @@
  * Implements `exempt`. A request that matches such a rule keeps only its limits of 0, so that a blocklist and an
  * operator's block take precedence over an allowlist.
  */
+import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { Check } from '../core/verdict/check.ts';
+import { isExemptingRule } from '../core/verdict/lifting-rules.ts';
 import { evaluateQuotaGroups, isInQuotaMode } from '../core/verdict/quota-groups.ts';
 import { hasCounter } from './costs.ts';
 import type { Decision } from './decision.ts';
 
 export function isExemption({ rule }: Pick<Check, 'rule'>): boolean {
   return rule !== null && rule.options.isExemption === true;
+}
+
+/** Whether the request matches the other form of an exemption, `unlimited` with `replaces`. */
+export function isExemptByReplaces({ checks }: Decision, { hasReplaces }: DomainRules): boolean {
+  if (!hasReplaces) return false;
+  for (const { rule } of checks) if (rule !== null && isExemptingRule(rule)) return true;
+  return false;
 }
 
 /** Lifts the limits of an exempt request. Call it after `applyReplaces` and `resolveSlotReleases`. */

@@ -31,6 +31,7 @@ export interface CountsReport {
   /** Response count deltas in RESPONSE_KINDS order, followed by the same for responses from a failure mode. */
   readonly responses: readonly number[];
   readonly paymentsOverLimit: number;
+  readonly exemptCalls: number;
   /** `/json` latency, as the delta of two `DurationHistogram` snapshots. */
   readonly jsonTimes: readonly number[];
   /** gRPC latencies by method, in the same form as `jsonTimes`. */
@@ -76,6 +77,7 @@ const NO_SERVICE_WIDE_COUNTS: ServiceWideCounts = {
   components: [],
   responses: [],
   paymentsOverLimit: 0,
+  exemptCalls: 0,
   jsonTimes: [],
 };
 
@@ -203,6 +205,7 @@ export class CountsReporter {
       ),
       responses: this.#takeDeltas('responses', listResponseCounts(this.#service)),
       paymentsOverLimit: this.#takeDeltas('payments', [this.#service.paymentsOverLimit])[0] ?? 0,
+      exemptCalls: this.#takeDeltas('exempt', [this.#service.exemptCalls])[0] ?? 0,
       jsonTimes: this.#takeDeltas('json', jsonTimes.snapshot()),
       times: methods.map(([method, histogram]) => [
         method,
@@ -295,6 +298,7 @@ export class CountsReceiver {
       degradedResponses[kind] += report.responses[RESPONSE_KINDS.length + index] ?? 0;
     }
     this.#service.paymentsOverLimit += report.paymentsOverLimit;
+    this.#service.exemptCalls += report.exemptCalls;
     jsonTimes.add(report.jsonTimes);
     for (const [pool, counts] of commandTimes) this.#service.getCommandTimes(pool).add(counts);
     for (const { name, kind, value, added: delta } of components) {

@@ -46,6 +46,9 @@ export const WEIR_METRICS = [
   counter('weir_unmatched_descriptors_total', ['domain', 'cause'], {
     help: 'Descriptors that matched no limit, by cause: domain (no limits file defines the domain), rule (no rule matches), key (one of required_keys is missing).',
   }),
+  counter('weir_exempt_calls_total', ['domain'], {
+    help: 'Calls that matched a rule with `exempt: true`, or with `unlimited` and `replaces`. A call counts once, even if a ban or a remaining limit rejects it.',
+  }),
   counter('weir_limit_start_missing_total', ['domain'], {
     help: 'Requests that lacked the start day that starts_on requires. Their monthly or yearly window started on the 1st instead.',
   }),

@@ -34,6 +34,7 @@ export class ServiceCounts {
   readonly degradedResponses: Record<ResponseKind, number> = createResponseCounts();
   /** The `over_limit` responses to payments (costs reported after a request has finished). They reject no request. */
   paymentsOverLimit = 0;
+  exemptCalls = 0;
   /** `/json` latency, which the metrics of envoyproxy/ratelimit exclude. */
   readonly jsonTimes = new DurationHistogram();
   readonly responseTimes: Readonly<Record<RpcMethodName, DurationHistogram>>;

@@ -44,6 +44,11 @@ type PanelCase = readonly [name: string, Series, panels: Readonly<Record<string,
 
 export const PANEL_CASES: readonly PanelCase[] = [
   [
+    'every call is exempt',
+    { ...HEALTHY, [`weir_exempt_calls_total{${A},domain="shop"}`]: ONE_PER_SECOND },
+    { 'Responses#6': { '': 1 } },
+  ],
+  [
     'Weir was never scraped',
     { ...RULES, [`ALERTS{${FIRING},alertname="WeirGone",severity="page"}`]: 1 },
     {

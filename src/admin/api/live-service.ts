@@ -172,6 +172,7 @@ function toReplicaMessage({ startedMs, whyNotReady, redisMs, ...report }: Replic
     notReady: whyNotReady,
     requestsPerSecond: report.requestsPerSecond,
     refusedPerSecond: report.refusedPerSecond,
+    exemptPerSecond: report.exemptPerSecond ?? 0,
     degraded: report.degraded,
     clusterCalls: report.clusterCalls?.mode ?? '',
     clusterCallsReason: report.clusterCalls?.reason ?? '',

@@ -7,18 +7,16 @@ export const SPAN_MS: DurationMs = 60_000;
 /** The rates cover up to this much more than a minute. */
 export const SAMPLE_INTERVAL_MS: DurationMs = 5000;
 
-type Counts = Pick<Totals, 'requests' | 'rejected'>;
+type Counts = Pick<Totals, 'requests' | 'rejected' | 'exempt'>;
+export type Rates = Pick<ReplicaReport, `${'requests' | 'refused' | 'exempt'}PerSecond`>;
 
 export class MinuteRates {
   /** Oldest first. Only the first can be older than SPAN_MS. */
   readonly #samples: (Counts & { readonly at: MonotonicMs })[] = [];
 
   /** Call it every SAMPLE_INTERVAL_MS. Until a minute has passed, the rates cover the time since the first call. */
-  update(
-    { requests, rejected }: Counts,
-    now: MonotonicMs,
-  ): Pick<ReplicaReport, 'requestsPerSecond' | 'refusedPerSecond'> {
-    const current = { requests, rejected, at: now };
+  update({ requests, rejected, exempt }: Counts, now: MonotonicMs): Rates {
+    const current = { requests, rejected, exempt, at: now };
     this.#samples.push(current);
     while (now - (this.#samples[1]?.at ?? now) >= SPAN_MS) this.#samples.shift();
     const [first = current] = this.#samples;
@@ -26,6 +24,7 @@ export class MinuteRates {
     return {
       requestsPerSecond: (requests - first.requests) / seconds,
       refusedPerSecond: (rejected - first.rejected) / seconds,
+      exemptPerSecond: (exempt - first.exempt) / seconds,
     };
   }
 }

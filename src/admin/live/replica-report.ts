@@ -30,7 +30,7 @@ import {
   selectBusiest,
 } from '../replica/live.ts';
 import type { Replica } from '../replica/replica.ts';
-import { MinuteRates } from './minute-rates.ts';
+import { MinuteRates, type Rates } from './minute-rates.ts';
 import { formatReplicaName } from './replica-name.ts';
 
 export interface ReporterDependencies {
@@ -88,7 +88,7 @@ export class ReplicaReporter {
   }
 
   /** Call it every SAMPLE_INTERVAL_MS, so that the first report already covers a minute. */
-  sampleRates(): Pick<ReplicaReport, 'requestsPerSecond' | 'refusedPerSecond' | 'degraded'> {
+  sampleRates(): Rates & Pick<ReplicaReport, 'degraded'> {
     const { totals } = this.#deps.telemetry;
     const now = monotonicNow();
     return { ...this.#rates.update(totals, now), degraded: this.#fallback.update(totals, now) };

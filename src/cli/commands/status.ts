@@ -1,4 +1,5 @@
 import { timestampMs } from '@bufbuild/protobuf/wkt';
+import { formatExemptShare } from '../../core/exempt-share.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
 import type { GetStatusResponse, Notice, Replica } from '../../gen/weir/admin/v1/admin_pb.ts';
@@ -32,7 +33,7 @@ export function formatStatus(
   const sum = (field: 'requestsPerSecond' | 'refusedPerSecond'): string =>
     formatRate(replicas.reduce((total, replica) => total + replica[field], 0));
   const ruleSets = pluralize(new Set(replicas.map(({ ruleSet }) => ruleSet)).size, 'rule set');
-  const rates = `${sum('requestsPerSecond')} requests/s, ${sum('refusedPerSecond')} rejected/s`;
+  const rates = `${sum('requestsPerSecond')} requests/s, ${sum('refusedPerSecond')} rejected/s${formatExemptShare(replicas)}`;
   const numeric = ['>UPTIME', '>REQUESTS/S', '>REJECTED/S', '>REDIS', '>DEGRADED'];
   const headers = ['REPLICA', 'ROLE', 'VERSION', 'RULE SET', ...numeric];
   return [
