@@ -105,6 +105,9 @@ function listPathMatchers(item: Message): Message[] {
     .filter((matcher) => matcher.getText('name') === ':path' && !matcher.isTrue('invert_match'));
 }
 
+const isOpenMatcher = (matcher: Message): boolean =>
+  /suffix|contains/.test(readCondition(matcher).kind) || OPEN_REGEX.test(readRegex(matcher) ?? '');
+
 /** Whether a query string can make any path exempt, as `?x=.css` does for the suffix `.css`. */
 function isSelectedByQuery(
   item: Message,
@@ -113,10 +116,7 @@ function isSelectedByQuery(
   hasLimit: boolean,
 ): boolean {
   const matchers = hasLimit ? [] : listPathMatchers(item);
-  const isOpen = (matcher: Message): boolean =>
-    /suffix|contains/.test(readCondition(matcher).kind) ||
-    OPEN_REGEX.test(readRegex(matcher) ?? '');
-  if (matchers.length > 0) return matchers.every(isOpen);
+  if (matchers.length > 0) return matchers.every(isOpenMatcher);
   const key = entries.find(({ header }) => header === ':path')?.key;
   return exemptions
     .flatMap(({ position }) => (position === undefined ? [] : listLevels(position)))
