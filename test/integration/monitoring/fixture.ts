@@ -26,6 +26,7 @@ descriptors:
     rate_limit: { unit: minute, requests_per_unit: 15 }
   - key: tenant
     rate_limit: { unit: second, requests_per_unit: 50, quota: leased }
+  - { key: user, value: monitor, exempt: true }
 `,
   // The limits for envoy/basic.yaml.
   'basic.yaml': `domain: basic
@@ -52,6 +53,7 @@ const USUAL = [
 /** A rotation that covers every limit and an occasional misspelled domain. */
 const REQUESTS = [
   ...Array.from({ length: 20 }, () => USUAL).flat(),
+  buildRequest('shop', 'user', 'monitor'),
   buildRequest('shpo', 'user', 'ann'),
 ];
 /** Longer than a busy machine's delays and shorter than a test. */

@@ -71,6 +71,7 @@ const SITUATIONS: readonly (Partial<BlocklistSituation> & { readonly name: strin
   },
   {
     name: 'one of three load balancers is appended',
+    seed: 1,
     traffic: [...['10.0.0.3', '10.0.0.4', BALANCER].map((address) => sendUsers(address, 1)), BOTS],
     events: { 10: append(BALANCER) },
     raises: 'ticket',
@@ -184,12 +185,14 @@ const SITUATIONS: readonly (Partial<BlocklistSituation> & { readonly name: strin
   },
   {
     name: "the users' network is appended while the listed bots send 15 times as much",
+    seed: 1,
     traffic: [sendUsers(), { ...BOTS, rate: 45 }],
     events: { 10: append(NETWORK) },
     raises: 'page',
   },
   {
     name: "the users' network is removed again after two thirds of them have left",
+    seed: 1,
     traffic: [sendUsers(undefined, (minute) => (minute < 15 ? 3 : 1)), BOTS],
     events: { 10: append(NETWORK), 17: revert },
     raises: 'page',
