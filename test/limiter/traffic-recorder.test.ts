@@ -173,8 +173,8 @@ test.each([
   ['user=a@-1, user=a,weir_cost=reported@1', []],
 ])("after %s, the domain's allowed and listed calls are %j", (steps, expected) => {
   const { traffic } = runScenario(LISTS, steps);
-  expect(traffic.drainCalls().map(({ allowed, rejected }) => `${allowed}/${rejected}`)).toEqual(
-    expected,
-  );
+  expect(
+    traffic.drainCalls().map(({ counts: { allowed, rejected } }) => `${allowed}/${rejected}`),
+  ).toEqual(expected);
   expect(traffic.drainCalls()).toEqual([]);
 });

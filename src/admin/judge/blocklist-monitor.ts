@@ -1,14 +1,8 @@
 /** Keeps each domain's history of calls, and reports a loss in the name of the blocklist that caused it. */
 
 import { isBlocklist } from '../../core/counting/blocklist.ts';
-import {
-  createCounts,
-  type Episode,
-  MINUTE_MS,
-  sumMinutes,
-} from '../../core/counting/limit-history.ts';
+import { type Episode, MINUTE_MS, sumMinutes } from '../../core/counting/limit-history.ts';
 import { hashSampledClient } from '../../core/counting/lowest-hashes.ts';
-import type { DomainCalls } from '../../core/counting/recorded-traffic.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import type { Rule } from '../../core/rules/rule.ts';
@@ -19,10 +13,7 @@ import { describeDomainLoss } from './describe-verdict.ts';
 import { judgeDomainLoss, LOSS_MINUTES } from './domain-loss.ts';
 import type { Judgment, LimitMonitorDependencies } from './judgment.ts';
 import { selectTarget } from './remedy.ts';
-import { isRejecting, TrafficHistory } from './traffic-history.ts';
-
-/** No limit has this path. */
-const WHOLE_DOMAIN = '';
+import { isRejecting, type LimitName, TrafficHistory } from './traffic-history.ts';
 
 export class BlocklistMonitor {
   /** The domains have their own table, so that they take no places from the limits. */
@@ -36,35 +27,28 @@ export class BlocklistMonitor {
     this.traffic = new TrafficHistory(deps);
   }
 
-  async record(calls: readonly DomainCalls[], atMs: WallMs): Promise<void> {
-    for (const { domain, allowed, rejected } of calls) {
-      const counts = { ...createCounts(), allowed, rejected };
-      this.traffic.add([{ domain, rule: WHOLE_DOMAIN, window: '', counts, histogram: [] }], atMs);
-      await pace();
-    }
-  }
-
   async judgeAll({ editsByDomain }: ChangeIndex): Promise<void> {
     const judgments = new Map<string, Judgment>();
-    for (const { domain, ...activity } of this.traffic.listLimits().values()) {
-      const rules = this.#deps.rules.current?.domains.get(domain);
-      if (rules === undefined || !isRejecting(activity, this.#deps.wallNow())) continue;
-      const judgment = this.#judge(rules, editsByDomain.get(domain)?.map(({ atMs }) => atMs) ?? []);
-      if (judgment !== null) judgments.set(domain, judgment);
+    for (const name of this.traffic.listLimits().values()) {
+      if (!isRejecting(name, this.#deps.wallNow())) continue;
+      const judgment = this.#judge(name, editsByDomain.get(name.domain) ?? []);
+      if (judgment !== null) judgments.set(name.domain, judgment);
       await pace();
     }
     this.judgments = judgments;
   }
 
-  #judge(rules: DomainRules, editTimes: readonly WallMs[]): Judgment | null {
-    const [{ domain }, { active }, now] = [rules, this.#deps.overrides, this.#deps.wallNow()];
-    const history = this.traffic.find(domain, WHOLE_DOMAIN);
+  #judge(name: LimitName, edits: ChangeIndex['edits']): Judgment | null {
+    const [{ domain }, { active }, now] = [name, this.#deps.overrides, this.#deps.wallNow()];
+    const rules = this.#deps.rules.current?.domains.get(domain);
+    const history = this.traffic.find(domain, name.rule);
+    const editTimes = edits.map(({ atMs }) => atMs);
     const loss = history && judgeDomainLoss(history, editTimes, now);
-    const list = loss && this.#findCause(rules, loss);
+    const list = loss && rules && this.#findCause(rules, loss);
     if (!loss || !list) return null;
     const { ratio, ...episode } = { listHash: hashName(list), ...loss };
     if (episode.seenMs !== history.episode?.seenMs || episode.doubt !== history.episode.doubt)
-      this.traffic.remember({ domain, rule: WHOLE_DOMAIN }, { episode });
+      this.traffic.remember(name, { episode });
     // The loss goes on behind an override, so that it returns if the override ends before the edit is reverted.
     const applied = active.applyRuleOverride(domain, list);
     if (applied.limit.capacity > 0 || active.find(domain)?.forced === 'open') return null;

@@ -3,11 +3,7 @@
  * implement it in `src/service/replica.ts` and add a route. The supervisor forwards queries to workers by method name.
  */
 
-import type {
-  Baseline,
-  DomainCalls,
-  RecordedTraffic,
-} from '../../core/counting/recorded-traffic.ts';
+import type { Baseline, RecordedTraffic } from '../../core/counting/recorded-traffic.ts';
 import type { EntryPattern } from '../../core/limits-edit.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { DurationMs } from '../../core/time.ts';
@@ -104,7 +100,8 @@ export interface Diagnosis {
   readonly isDraining: boolean;
   /** The requests since the last call with a `Watch`. Empty for a call without one. */
   readonly traffic: readonly RecordedTraffic[];
-  readonly calls: readonly DomainCalls[];
+  /** As `traffic`, but by domain: the allowed calls, and those that a blocklist rejected. */
+  readonly calls: readonly RecordedTraffic[];
   /** The unmatched requests of each watched descriptor. */
   readonly watched: readonly (readonly [id: string, total: number])[];
   /** The requests that lacked a required key. */

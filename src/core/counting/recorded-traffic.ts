@@ -23,10 +23,3 @@ export interface RecordedTraffic {
   readonly capped?: number;
   readonly cappedAt?: number;
 }
-
-export interface DomainCalls {
-  readonly domain: string;
-  allowed: number;
-  /** The calls that a blocklist rejected, or would have rejected without an override. */
-  rejected: number;
-}
