@@ -48,7 +48,7 @@ const [adminUrl, httpUrl] = [
   `http://127.0.0.1:${weir.ports.http}`,
 ];
 await weir.child.ready(() => isListening(adminPort));
-await seed(adminUrl, httpUrl);
+await seed(adminUrl, httpUrl, redisPort);
 if (redisPort === undefined)
   console.log('Redis was not found, so the demo has no customer records.');
 console.log(`The console is at ${adminUrl}

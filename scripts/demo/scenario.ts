@@ -1,6 +1,7 @@
 /** The limits, customers and traffic of the demo. The IP addresses are from ranges reserved for documentation. */
 import { createClient } from '@connectrpc/connect';
 import { createConnectTransport } from '@connectrpc/connect-web';
+import { Redis } from 'ioredis';
 import { AdminService } from '../../src/gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../src/gen/weir/admin/v1/customer_pb.ts';
 
@@ -8,7 +9,6 @@ export const FILES = {
   'api.yaml': `domain: api
 descriptors:
   - key: customer
-    charge: all
     rate_limits:
       - { name: burst, unit: second, requests_per_unit: 5, plans: { pro: 20, enterprise: 100 } }
       - name: monthly
@@ -56,7 +56,11 @@ export const SOURCES: readonly (readonly [
 ];
 
 /** Creates the customers, their usage so far, and an override. */
-export async function seed(adminUrl: string, httpUrl: string): Promise<void> {
+export async function seed(
+  adminUrl: string,
+  httpUrl: string,
+  redisPort: number | undefined,
+): Promise<void> {
   const transport = createConnectTransport({ baseUrl: adminUrl });
   const [admin, customers] = [
     createClient(AdminService, transport),
@@ -71,18 +75,19 @@ export async function seed(adminUrl: string, httpUrl: string): Promise<void> {
     reason: 'Data migration',
   };
   await admin.setOverride({ override, lasts: { seconds: 7200n } });
-  if (!(await admin.getCaller({})).hasCustomerStore) return;
+  if (redisPort === undefined) return;
+  const redis = new Redis(redisPort, '127.0.0.1');
   const update = (id: string, change: object, by: string, reason: string) =>
     customers.updateCustomer({ domain: 'api', descriptor: `customer=${id}`, change, by, reason });
   for (const { id, plan, billingDay, used } of CUSTOMERS) {
     if (plan !== '' || billingDay !== '')
       await update(id, { plan, billingDay }, 'billing', 'New contract');
-    // With `charge: all`, these hits count toward the monthly limit even though they exceed the burst limit.
-    await sendRequest(httpUrl, 'api', {
-      entries: [{ key: 'customer', value: id }],
-      hitsAddend: used,
-    });
+    // A request creates the monthly counter, whose key has the calendar tag `cal`. The usage then goes directly to Redis,
+    // because the console would show a request of that cost as a spike in traffic.
+    await sendRequest(httpUrl, 'api', { entries: [{ key: 'customer', value: id }] });
+    for (const key of await redis.keys(`*cal*:customer=${id}`)) await redis.incrby(key, used - 1);
   }
+  redis.disconnect();
   await update('scraper', { blocked: true }, 'security', 'Scraping the catalog');
 }
 
