@@ -10,7 +10,7 @@
  */
 
 import { getErrorMessage } from '../core/error-text.ts';
-import type { DurationMs } from '../core/time.ts';
+import type { DurationMs, MonotonicMs } from '../core/time.ts';
 import type { CounterStore } from '../limiter/counter-store.ts';
 import type { RuleSource } from '../limiter/rule-source.ts';
 import type { HealthState } from '../protocol/handlers/health-state.ts';
@@ -119,6 +119,11 @@ const CLOSE_MS_MAX = 2000;
 const QUOTA_STOP_MS_MAX = 6000;
 /** How long a shutdown waits for a startup in progress. */
 const START_MS_MAX = 5000;
+/**
+ * Shutdown logs a wait for Redis that lasts this long. A healthy Redis needs less, and by then main.ts accepts a second
+ * signal even under npm.
+ */
+const WAIT_NOTICE_AFTER_MS = 1000;
 /** The deadline for the last StatsD flush. It is short, because the server is normally on the same network. */
 export const METRICS_FLUSH_MS_MAX = 1000;
 /**
@@ -240,8 +245,7 @@ export class Service {
     this.#deps.requestLimits.close();
     const tracesFlushed = this.#deps.traces?.stop(TRACES_FLUSH_MS_MAX);
     if (quota !== null) await settleWithin([quota.stop()], QUOTA_STOP_MS_MAX);
-    await this.#deps.pendingWrites?.flush(drainDeadline - monotonicNow());
-    await this.#deps.usage?.close(drainDeadline - monotonicNow());
+    await this.#flushWrites(drainDeadline);
     const listenersFlushed = Promise.all(sideListeners.map(async (listener) => listener.flush?.()));
     this.#deps.stopTimers();
     results.push(...(await settleWithin([store.close(), rulesClosed], CLOSE_MS_MAX)));
@@ -255,6 +259,21 @@ export class Service {
     }
     logger.flush();
     logger.announce('weir stopped');
+  }
+
+  async #flushWrites(deadline: MonotonicMs): Promise<void> {
+    const { pendingWrites, usage, logger } = this.#deps;
+    const notice = setTimeout(() => {
+      const remainingMs = Math.round(deadline - monotonicNow());
+      if (remainingMs <= 0) return;
+      logger.announce(
+        'waiting to write pending hits and usage to Redis: a second signal exits immediately and loses them',
+        { remainingMs },
+      );
+    }, WAIT_NOTICE_AFTER_MS);
+    await pendingWrites?.flush(deadline - monotonicNow());
+    await usage?.close(deadline - monotonicNow());
+    clearTimeout(notice);
   }
 }
 
