@@ -97,6 +97,44 @@ test.each([
   expect(await service.stop('SIGTERM')).toEqual(exit);
 });
 
+test('a draining replica takes no share of a limit, and decides with its last count', async () => {
+  await using redis = await startRedis();
+  const options = { files: FILES, redisPort: redis.port, env: { DRAIN_DELAY: '1h' } };
+  await using staying = await startService(options);
+  await using draining = await startService(options);
+  for (const replica of [staying, draining])
+    await replica.waitForMetric('weir_local_share_replicas', 2);
+
+  draining.child.signal('SIGTERM');
+  await staying.waitForMetric('weir_local_share_replicas', 1);
+  // WeirCountersSplit would otherwise expect the others to count this replica.
+  expect(await draining.get('metrics', '/metrics')).not.toMatch(/^weir_store_replicas /m);
+
+  await redis.kill();
+  for (const [replica, share] of [
+    [staying, 100],
+    [draining, 50],
+  ] as const) {
+    expect(await replica.check('shop', { user: 'ann' }, share - 1)).toBe(200);
+    expect(await replica.check('shop', { user: 'ann' })).toBe(200);
+    expect(await replica.check('shop', { user: 'ann' })).toBe(429);
+  }
+});
+
+test('logs why a shutdown waits for Redis, and then obeys a second signal even under npm', async () => {
+  await using redis = await startRedis();
+  const env = { npm_lifecycle_event: 'start' };
+  await using service = await startService({ files: FILES, redisPort: redis.port, env });
+  await redis.kill();
+  await service.waitForMetric('weir_store_healthy{store="redis"}', 0);
+  expect(await service.check('shop', { user: 'ann' })).toBe(200);
+  service.child.signal('SIGINT');
+  await expect
+    .poll(() => service.child.output)
+    .toMatch(/waiting to write pending hits .* a second signal .* remainingMs=\d+/);
+  expect(await service.stop('SIGINT')).toEqual({ code: 1, signal: null });
+});
+
 test('cuts a hanging call after DRAIN_TIMEOUT and exits', async () => {
   await using redis = await startRedis();
   await using gate = await Gate.open(redis.port);
