@@ -1,6 +1,7 @@
 /** Runs the worked examples of the manual. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { buildLimits, PAIR, startFleet } from '../monitoring/real-fleet.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { readCodeBlock } from '../support/docs/code-blocks.ts';
@@ -83,3 +84,21 @@ test('with that setting, a request that ends on another replica keeps its slot',
   await b.send('user=ann@-1');
   expect(await a.send('user=ann')).toBe(0);
 });
+
+test.for([
+  ['envoy-gateway-settings.yaml', 'data'],
+  ['envoy-ai-gateway-values.yaml', 'settings'],
+] as const)(
+  'with %s, a client that reaches one of two replicas keeps its remaining quota',
+  { tags: 'slow' },
+  async ([file, field]) => {
+    const text = readFileSync(new URL(`../../k8s/gateways/${file}`, import.meta.url), 'utf8');
+    const { LOCAL_LIMITER_REPLICAS = 'auto' } = parse(text)[field];
+    const env = { LOCAL_LIMITER_REPLICAS };
+    await using fleet = await startFleet({ limits: buildLimits(100), replicas: PAIR, env });
+    await fleet.a.awaitMetric(/weir_store_replicas 2$/);
+    expect(await fleet.a.send('user=ann', 45)).toBe(45);
+    await fleet.server.kill();
+    expect(await fleet.a.send('user=ann', 60)).toBe(55);
+  },
+);
