@@ -4,12 +4,13 @@ import { parse } from 'yaml';
 import { readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { runShell } from '../../support/docs/page-shell.ts';
 import { describeWithEnvoy } from '../../support/programs.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { type Bootstrap, listHttpFilters } from '../../support/servers/envoy-bootstrap.ts';
 import { Upstream } from '../../support/servers/upstream.ts';
 import { startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { startEnvoy } from '../envoy/fixture.ts';
+import { startEnvoy, startEnvoyFixture } from '../envoy/fixture.ts';
 
 const PAGE = 'guides/high-availability.md';
 const ANN = { 'x-user-id': 'ann' };
@@ -50,5 +51,26 @@ describeWithEnvoy('the high availability guide', (envoyPath) => {
       await service.stop('SIGKILL');
     }
     expect(await closed.statuses(1, '/', { 'x-user-id': 'bob' })).toEqual([500]);
+  });
+
+  test('pausing Redis opens only the breaker in use, which then closes by itself', async () => {
+    await using redis = await startRedis();
+    await using fixture = await startEnvoyFixture({
+      envoyPath,
+      redisPort: redis.port,
+      env: { REDIS_TIMEOUT: 'auto' },
+      keepsTimeouts: true,
+    });
+    const { envoy, service } = fixture;
+    const [pause = '', _sleep, curl = ''] = readCodeBlock(PAGE, 'CLIENT PAUSE').split('\n');
+    const readUnderTraffic = async () => {
+      await envoy.get('/', ANN);
+      return runShell(curl.replace('localhost:6070', `127.0.0.1:${service.ports.debug}`));
+    };
+    // The tests fetch a Redis server, but not redis-cli.
+    const [_program, command = '', ...args] = pause.split(' ');
+    await connectRedis(redis.port).call(command, args);
+    await expect.poll(readUnderTraffic).toMatch(/class="check"\} 0.*class="refund"\} 1/s);
+    await expect.poll(readUnderTraffic).toContain('class="check"} 1');
   });
 });
