@@ -58,7 +58,7 @@ export const WEIR_METRICS = [
   }),
   gauge('weir_store_replicas', [], {
     workerAggregation: 'max',
-    help: 'Serving replicas that share the counters of this one, including itself, as seen in Redis. 1 with in-memory counters. Absent if Redis has not told yet, or if a quota group shares in-memory limits.',
+    help: 'Serving replicas that share the counters of this one, including itself, as seen in Redis. 1 with in-memory counters. Absent if Redis has not told yet, while a replica with Redis drains, or if a quota group shares in-memory limits.',
   }),
   counter('weir_store_failures_total', ['code'], {
     help: 'Requests that got an error because the counter store failed and no failure mode decided them, by code: breaker, unavailable, timeout, overloaded, refused.',
