@@ -1,6 +1,6 @@
 /** Like `Map.groupBy`, which Node 20 lacks. */
-export function groupBy<T>(items: Iterable<T>, getKey: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
+export function groupBy<T, Key>(items: Iterable<T>, getKey: (item: T) => Key): Map<Key, T[]> {
+  const groups = new Map<Key, T[]>();
   for (const item of items) {
     const key = getKey(item);
     const group = groups.get(key);
