@@ -52,7 +52,10 @@ function findLoss(
     .filter((atMs) => atMs > startMs - JUDGED_MINUTES * MINUTE_MS)
     .sort((a, b) => Math.abs(a - startMs) - Math.abs(b - startMs));
   if (editMs === undefined) return null;
-  const fromMs = Math.max(history.sinceMs, startMs - USUAL_MINUTES * MINUTE_MS);
+  // An earlier loss must not count as usual, or repeating a mistake would raise nothing.
+  const { seenMs = 0 } = history.episode ?? {};
+  const sinceMs = Math.max(history.sinceMs, seenMs < startMs ? seenMs : 0);
+  const fromMs = Math.max(sinceMs, startMs - USUAL_MINUTES * MINUTE_MS);
   const usual = findUsualRates(listRates(history, fromMs, startMs), 1);
   const losses = listRates(history, startMs, endMs).map(({ allowed, rejected }) =>
     rejected - usual.rejected > HARM_RATIO * usual.allowed ? usual.allowed - allowed : 0,
@@ -75,9 +78,11 @@ function holdLoss(history: LimitHistory, endMs: WallMs, now: WallMs): DomainLoss
   const hasEnded = seenMs < endMs - MINUTE_MS;
   const fromMs = endMs - (hasEnded ? LOSS_MINUTES : 1) * MINUTE_MS;
   const ratios = listRates(history, fromMs, endMs).map(({ allowed, rejected }) => {
-    // Half of each threshold keeps the verdict steady. A minute without an allowed call shows no repair.
+    // Half of each threshold keeps the verdict steady.
     const rejectsMore = rejected - usual.rejected > (HARM_RATIO / 2) * allowed;
-    return rejectsMore || (allowed === 0 && !hasEnded) ? 1 - allowed / usual.allowed : 0;
+    // Rejections also fall when bots stop, or when a Redis outage hides the other replicas' calls.
+    const isStillDown = allowed <= Math.min(rejected, HARM_RATIO * usual.allowed);
+    return rejectsMore || (isStillDown && !hasEnded) ? 1 - allowed / usual.allowed : 0;
   });
   const ratio = Math.min(...ratios);
   return ratio > HARM_RATIO / 2 ? { ...ongoing, seenMs: endMs, ratio } : null;

@@ -128,12 +128,16 @@ export function trimEdits(edits: readonly RecordedEdit[], now: WallMs): Recorded
     const later = changedLater.get(rule);
     return later === undefined || (later !== null && computeShortfall(previous, later) > 1);
   };
+  const listedLater = new Set<string>();
   let length = 0;
   for (const edit of carryBaselines(edits).toReversed()) {
     const isWhole = kept.length < WHOLE_EDITS_MAX;
     const limits = edit.limits.filter((limit) => isWhole || isNeeded(limit));
     for (const { rule, previous } of limits.filter(isNeeded)) changedLater.set(rule, previous);
-    if (now - edit.atMs >= EDIT_RETENTION_MS || (!isWhole && limits.length === 0)) continue;
+    const lists = edit.blocklistChanges?.filter(({ rule }) => !listedLater.has(rule)) ?? [];
+    for (const { rule } of lists) listedLater.add(rule);
+    const isOutdated = !isWhole && limits.length + lists.length === 0;
+    if (now - edit.atMs >= EDIT_RETENTION_MS || isOutdated) continue;
     const trimmed = { ...edit, limits };
     length += JSON.stringify(trimmed).length;
     if (kept.length > 0 && length > EDITS_LENGTH_MAX) break;

@@ -427,16 +427,20 @@ test.each<[string, Step[], number]>([
   expect((await run({ steps })).history?.episode?.seenMs).toBe(seenMs);
 });
 
-test.each<[string, Partial<EditedLimit>, number]>([
-  ['a network that 0.15.0 recorded', { previous: null, isAdded: true }, 0],
-  ['a network that 0.15.0 recorded beside a limit', { isAdded: true }, 0],
-  ['a cut of its number', {}, 1],
-])("a blocklist's own history, after %s", async (_, change, problems) => {
+const listOf = (requests: number) =>
+  `{ key: ip, cidr: [10.0.0.0/8], rate_limit: { unit: minute, requests_per_unit: ${requests} } }`;
+
+test.each([
+  ['a network that 0.15.0 recorded', 0, null, 0],
+  ['a network that 0.15.0 recorded beside a limit', 0, perMinute(60), 0],
+  ['a cut of its number', 60, perMinute(60), 1],
+])("a blocklist's own history, after %s", async (_, before, previous, problems) => {
   const rule = 'ip_10.0.0.0/8';
+  const calls = { allowed: 0, rejected: 200, clients: 9, hit: 9, rules: [rule] };
   const { monitor } = await run({
-    shop: '{ key: ip, cidr: [10.0.0.0/8], rate_limit: { unit: minute, requests_per_unit: 0 } }',
-    edits: [edit(1, { rule, ...change })],
-    steps: [{ allowed: 0, rejected: 200, newly: 200, clients: 9, hit: 9, rules: [rule] }],
+    shop: listOf(before),
+    edits: [edit(1, { rule, previous })],
+    steps: [calls, { ...calls, newly: 200, reload: listOf(0) }],
   });
   expect(monitor.problems).toHaveLength(problems);
 });

@@ -290,6 +290,7 @@ test.each([
   ['a ban of one value', '', '{ ip=1::1, 0/day }', 1],
   ['a ban of all users of a list', '', nest('org, values: [a]', '{ user, 0/day }'), 0],
   ['a ban of one user of a list', '', nest('org, values: [a]', '{ user=b, 0/day }'), 1],
+  ['a ban of some paths for a list', '', nest('ip, cidr: [1::1]', '{ path=a*, 0/day }'), 0],
   ['a cut of a list to 0', ban('1::1', 5), ban('1::1'), 1],
   [
     'an address that leaves a ban of one path',

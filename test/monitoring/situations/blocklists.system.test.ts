@@ -9,14 +9,16 @@ import {
   BOTS,
   edit,
   NETWORK,
+  PER_USER,
   prepend,
   sendUsers,
 } from './blocklists.ts';
-import { useSimulatedFleet } from './simulated-fleet.ts';
+import { useFleetFactory, useSimulatedFleet } from './simulated-fleet.ts';
 import { file } from './situations.ts';
 
 const KINDS = { page: 'mass_rejections', ticket: 'doubtful_rejections' } as const;
 const REPORTS_PER_MINUTE = 2 * 12;
+const createFleet = useFleetFactory();
 const play = useSimulatedFleet();
 
 test.each(BLOCKLIST_SITUATIONS)('$name', async (situation) => {
@@ -32,6 +34,20 @@ test.each(BLOCKLIST_SITUATIONS)('$name', async (situation) => {
   expect(found[0]?.seconds).toBeGreaterThanOrEqual(0);
   expect(found.at(-1)?.seconds).toBeLessThan(60 * until);
   for (const { text } of found) expect(text).toMatch(says);
+});
+
+test("a list's last mark outlasts a removed address and more edits than the record keeps", async () => {
+  using fleet = createFleet(file(`${BLOCKLIST}, ${PER_USER}`));
+  await fleet.addReplicas(1);
+  await append('1::1')(fleet);
+  await fleet.reload(', 192.0.2.1', '');
+  for (let n = 100; n < 112; n++) await fleet.reload(`: ${n}`, `: ${n + 1}`);
+  const monitor = fleet.replicas[0]?.monitor;
+  await monitor?.poll();
+  expect(monitor?.limits.changes.map(({ change }) => change.change)).toEqual([
+    'went from no limit to 0/minute',
+    'went from 111/minute to 112/minute',
+  ]);
 });
 
 describeWithPrometheus('with promtool', () => {
