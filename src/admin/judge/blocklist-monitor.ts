@@ -52,6 +52,9 @@ export class BlocklistMonitor {
     // The loss goes on behind an override, so that it returns if the override ends before the edit is reverted.
     const applied = active.applyRuleOverride(domain, list);
     if (applied.limit.capacity > 0 || active.find(domain)?.forced === 'open') return null;
+    // A revert shows only in the next whole minute, and the override is often cleared before that.
+    const own = this.#deps.traffic.find(domain, list.path);
+    if (own && sumMinutes(own, loss.seenMs - MINUTE_MS).spared > 0) return null;
 
     const problem = describeDomainLoss(selectTarget(rules, list, applied !== list), loss, now);
     // A new first entry changes a list's path, and a new label would restart the alert.

@@ -42,5 +42,7 @@ describeWithChromium('the console', (executablePath) => {
     }
     await page.getByRole('link', { name: 'ip=10.1.2.3' }).first().click();
     await see(/^Exempt$/);
+    await visit('Overview');
+    await page.getByText(/^Requests, <?\d+% exempt$/).waitFor();
   });
 });

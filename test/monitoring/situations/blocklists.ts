@@ -214,10 +214,17 @@ const SITUATIONS: readonly (Partial<BlocklistSituation> & { readonly name: strin
         events: { 10: append(NETWORK), 17: lift, 50: clearOverrides },
         minutes: [10, 55] as const,
         raises: 'page' as const,
-        from: 40,
+        from: 42,
       },
     ],
   ),
+  {
+    name: 'an override is cleared right after the revert',
+    limits: NAMED,
+    events: { 10: append(NETWORK), 17: liftList, 17.5: revert, 17.75: clearOverrides },
+    raises: 'page',
+    until: 7,
+  },
   {
     name: 'a list of bots with a tenth of the requests leaves shadow mode',
     limits: file(`${BLOCKLIST.replace('cidr', 'shadow_mode: true, cidr')}, ${PER_USER}`),
