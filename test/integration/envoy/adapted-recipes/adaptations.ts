@@ -425,7 +425,7 @@ export const ADAPTATIONS: readonly Adaptation[] = [
     ],
   },
   {
-    follows: [`Use the expression ${STATIC_FILE.replaceAll(/[*[]/g, '')}`],
+    follows: [`Use safe_regex with ${STATIC_FILE.replaceAll(/[*[]/g, '')}`],
     ...lowerLimits({ ...EXEMPTION, envoy: EXEMPTION.envoy.replace(/\/healthz[^']+/, STATIC_FILE) }),
     steps: [
       { path: '/login?x=.css', headers: ANN, allowed: 3 },
