@@ -27,6 +27,7 @@ const REDIS_IP = '198.18.12.201';
 const DAILY = 'http://shop.example/daily';
 const TALLY = `http://${GATEWAY_IP}/tally`;
 const TALLY_LIMIT = 1_000_000;
+const OUTAGE_LIMIT = 200;
 const TIMEOUT_TRIAL_MS = 60_000;
 /** Identify the guide's code blocks. */
 const [SWAP, WAIT, CHECK] = [
@@ -260,6 +261,28 @@ async function installAnew(): Promise<TallyResult> {
   return tally.stop();
 }
 
+/** Redis loses its counts, so this step comes last. Each `send` uses one connection. */
+async function stopRedis(): Promise<{ allowedInOutage: number }> {
+  const tally = new Tally(TALLY, 'probe');
+  await limitRoute('tally', OUTAGE_LIMIT);
+  await until(() => tally.limit === OUTAGE_LIMIT);
+  await tally.stop();
+  const countAllowed = async (requests: number): Promise<number> =>
+    (await operator.send(requests, TALLY, 'dan')).split(' ').filter((status) => status === '200')
+      .length;
+  const half = OUTAGE_LIMIT / 2;
+  assert.equal(await countAllowed(half), half);
+  await operator.run(
+    'kubectl --namespace redis-system delete deployment/redis --cascade=foreground',
+  );
+  await waitForPods(({ image }) => image === WEIR_IMAGE);
+  assert.equal(await countAllowed(half), half);
+  // Failing open would pass so far too. Each of the two pods may allow the half that remained.
+  const excess = await countAllowed(2 * OUTAGE_LIMIT);
+  assert(excess < OUTAGE_LIMIT, `${excess} requests above the limit were allowed`);
+  return { allowedInOutage: half + excess };
+}
+
 const STEPS = {
   installOldGateway,
   swap,
@@ -270,6 +293,7 @@ const STEPS = {
   addOwnLimits,
   goBack,
   installAnew,
+  stopRedis,
 };
 const LOGS = `${KUBECTL} logs --selector app.kubernetes.io/name=envoy-ratelimit --prefix --tail=30`;
 await runSteps(STEPS, operator, LOGS);
