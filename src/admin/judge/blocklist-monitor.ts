@@ -11,6 +11,7 @@ import { pace } from '../../runtime/pacer.ts';
 import type { ChangeIndex } from './change-index.ts';
 import { describeDomainLoss } from './describe-verdict.ts';
 import { judgeDomainLoss, LOSS_MINUTES } from './domain-loss.ts';
+import { HARM_RATIO } from './facts.ts';
 import type { Judgment, LimitMonitorDependencies } from './judgment.ts';
 import { selectTarget } from './remedy.ts';
 import { isRejecting, type LimitName, TrafficHistory } from './traffic-history.ts';
@@ -54,7 +55,8 @@ export class BlocklistMonitor {
     if (applied.limit.capacity > 0 || active.find(domain)?.forced === 'open') return null;
     // A revert shows only in the next whole minute, and the override is often cleared before that.
     const own = this.#deps.traffic.find(domain, list.path);
-    if (own && sumMinutes(own, loss.seenMs - MINUTE_MS).spared > 0) return null;
+    const spared = own ? sumMinutes(own, loss.seenMs - MINUTE_MS).spared : 0;
+    if (spared > HARM_RATIO * (loss.usual?.allowed ?? 0)) return null;
 
     const problem = describeDomainLoss(selectTarget(rules, list, applied !== list), loss, now);
     // A new first entry changes a list's path, and a new label would restart the alert.

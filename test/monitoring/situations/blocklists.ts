@@ -226,6 +226,17 @@ const SITUATIONS: readonly (Partial<BlocklistSituation> & { readonly name: strin
     until: 7,
   },
   {
+    name: "an override lets one address of the users' network in",
+    events: {
+      10: append(NETWORK),
+      17: (fleet) => {
+        const descriptor = [{ key: 'remote_address', value: '203.0.113.1' }];
+        fleet.override({ kind: 'limit', rule: '', descriptor, requests: 100 });
+      },
+    },
+    raises: 'page',
+  },
+  {
     name: 'a list of bots with a tenth of the requests leaves shadow mode',
     limits: file(`${BLOCKLIST.replace('cidr', 'shadow_mode: true, cidr')}, ${PER_USER}`),
     traffic: [sendUsers(), { ...BOTS, rate: 0.3 }],
