@@ -4,6 +4,7 @@ import { createConnectTransport } from '@connectrpc/connect-web';
 import { Redis } from 'ioredis';
 import { AdminService } from '../../src/gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../src/gen/weir/admin/v1/customer_pb.ts';
+import { until } from '../../test/support/waiting.ts';
 
 export const FILES = {
   'api.yaml': `domain: api
@@ -84,8 +85,13 @@ export async function seed(
       await update(id, { plan, billingDay }, 'billing', 'New contract');
     // A request creates the monthly counter, whose key has the calendar tag `cal`. The usage then goes directly to Redis,
     // because the console would show a request of that cost as a spike in traffic.
-    await sendRequest(httpUrl, 'api', { entries: [{ key: 'customer', value: id }] });
-    for (const key of await redis.keys(`*cal*:customer=${id}`)) await redis.incrby(key, used - 1);
+    const createCounter = async (): Promise<string[]> => {
+      await sendRequest(httpUrl, 'api', { entries: [{ key: 'customer', value: id }] });
+      return redis.keys(`*cal*:customer=${id}`);
+    };
+    // On a busy machine, the local fallback can decide a request, which creates no key yet.
+    const keys = await until(createCounter, ({ length }) => length > 0);
+    for (const key of keys) await redis.incrby(key, used - 1);
   }
   redis.disconnect();
   await update('scraper', { blocked: true }, 'security', 'Scraping the catalog');

@@ -61,7 +61,7 @@ export class BlocklistMonitor {
     const problem = describeDomainLoss(selectTarget(rules, list, applied !== list), loss, now);
     // A new first entry changes a list's path, and a new label would restart the alert.
     const rule = this.judgments.get(domain)?.verdict.rule ?? list.path;
-    const { text, commands: undo = [] } = problem;
+    const { text, commands: undo } = problem;
     const [verdict, harmRatio] = loss.doubt ? (['doubt', 0] as const) : (['harm', ratio] as const);
     const common = { domain, rule, isShared: false };
     return { verdict: { ...common, verdict, harmRatio, text, undo }, problems: [problem] };
