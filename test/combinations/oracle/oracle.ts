@@ -133,9 +133,11 @@ export class Oracle {
       const { fileLimits, limits, supplied } = this.#match(entries, choose);
       const listed =
         supplied !== null && limits.includes(supplied) ? [supplied, ...fileLimits] : fileLimits;
+      // An override's block skips the limits in shadow mode, but every counter of the descriptor reports it.
+      const isBlocked = listed.some(({ isCustomerBlocked }) => isCustomerBlocked);
       return listed.map((limit) => {
-        const { capacity, isCustomerBlocked } = limit;
-        const isTrial = limit.isShadow && !isCustomerBlocked;
+        const { capacity } = limit;
+        const isTrial = limit.isShadow && !isBlocked;
         const used = readCount(
           readCounter(state, limit, this.#context.now, choose),
           limit,
@@ -150,7 +152,7 @@ export class Oracle {
             fromRequest,
           });
         }
-        const isOver = isCustomerBlocked || used >= capacity || lockoutEnd !== null;
+        const isOver = isBlocked || used >= capacity || lockoutEnd !== null;
         return formatCounter({
           allows: limit.whenLimited ? 'unlimited' : formatLimit(limit),
           capacity,
