@@ -30,6 +30,8 @@ export interface DescriptorChecks {
   readonly areRequestLimitsIgnored: boolean;
   /** True if the customer's record blocks all requests. `fromFile` has the limits that apply without the block. */
   readonly isCustomerBlocked: boolean;
+  /** The checks in `fromFile` that the block rejects. An override of the descriptor omits the limits in shadow mode. */
+  readonly coveredByBlock: readonly Check[];
   /** The block is an override of this descriptor. */
   readonly isBlockedByOverride: boolean;
   /** Why `fromRequests` could not be read, or null. */
@@ -49,15 +51,15 @@ export async function findDescriptorChecks(
     if (values.length > 0) customerValues.set(check, values.join(' and '));
     override?.applyLimits(check, rules, descriptor.entries);
   }
+  const coveredByBlock = fromFile.filter(isCustomerBlocked);
   const found = {
     fromFile,
     customerValues,
     fromRequests: [],
     areRequestLimitsIgnored: false,
-    isCustomerBlocked: fromFile.some(isCustomerBlocked),
-    isBlockedByOverride: fromFile.some(
-      (check) => isCustomerBlocked(check) && check.rule?.isKeyOverride,
-    ),
+    isCustomerBlocked: coveredByBlock.length > 0,
+    coveredByBlock,
+    isBlockedByOverride: coveredByBlock.some(({ rule }) => rule?.isKeyOverride),
     failure: null,
   };
   for (const check of fromFile) liftCustomerBlock(check);

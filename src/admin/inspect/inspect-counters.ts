@@ -83,6 +83,7 @@ export async function inspectCounters(
       const reading = {
         ...(await readAndCreditCounter(check, credit, sources.store)),
         ...(found.isCustomerBlocked && { isCustomerBlocked: true }),
+        ...(found.coveredByBlock.includes(check) && { isCoveredByBlock: true }),
         ...findBillingDay(check, rules, descriptor),
         ...(lockouts !== undefined && { isShadowMode: isShadowLockout(check, sources) }),
       };

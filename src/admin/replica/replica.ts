@@ -74,6 +74,8 @@ export interface CounterReading {
   /** The limit has `quota: leased`, so `error` does not indicate a failure. */
   readonly isLeased?: boolean;
   readonly isCustomerBlocked?: boolean;
+  /** The block applies to this limit, which then rejects requests even in shadow mode. */
+  readonly isCoveredByBlock?: boolean;
   /** Such as `15` or `03-15`. Absent unless the customer's record or requests supply the day. */
   readonly billingDay?: string;
   /** True if the credit may have been applied despite the error. */

@@ -133,11 +133,9 @@ export class Oracle {
       const { fileLimits, limits, supplied } = this.#match(entries, choose);
       const listed =
         supplied !== null && limits.includes(supplied) ? [supplied, ...fileLimits] : fileLimits;
-      // An override's block skips the limits in shadow mode, but every counter of the descriptor reports it.
-      const isBlocked = listed.some(({ isCustomerBlocked }) => isCustomerBlocked);
       return listed.map((limit) => {
-        const { capacity } = limit;
-        const isTrial = limit.isShadow && !isBlocked;
+        const { capacity, isCustomerBlocked } = limit;
+        const isTrial = limit.isShadow && !isCustomerBlocked;
         const used = readCount(
           readCounter(state, limit, this.#context.now, choose),
           limit,
@@ -152,7 +150,7 @@ export class Oracle {
             fromRequest,
           });
         }
-        const isOver = isBlocked || used >= capacity || lockoutEnd !== null;
+        const isOver = isCustomerBlocked || used >= capacity || lockoutEnd !== null;
         return formatCounter({
           allows: limit.whenLimited ? 'unlimited' : formatLimit(limit),
           capacity,
