@@ -6,6 +6,7 @@ import type { DomainRules } from '../core/rules/domain-rules.ts';
 import type { Check } from '../core/verdict/check.ts';
 import { isExemptingRule } from '../core/verdict/lifting-rules.ts';
 import { evaluateQuotaGroups, isInQuotaMode } from '../core/verdict/quota-groups.ts';
+import { liftCustomerBlock } from './blocked-customers.ts';
 import { hasCounter } from './costs.ts';
 import type { Decision } from './decision.ts';
 
@@ -23,6 +24,8 @@ export function isExemptByReplaces({ checks }: Decision, { hasReplaces }: Domain
 /** Lifts the limits of an exempt request. Call it after `applyReplaces` and `resolveSlotReleases`. */
 export function applyExemption(decision: Decision, isGlobalQuotaMode: boolean): void {
   const { checks } = decision;
+  // A customer's block does not apply to a refund, so it must not hide that refund's quota.
+  for (const check of checks) if (check.isRefund) liftCustomerBlock(check);
   const liftsQuotas = checks.some(isBan) && hasUsableQuota(decision, isGlobalQuotaMode);
   for (const check of checks) {
     // A request that took a slot before it became exempt must still release that slot.

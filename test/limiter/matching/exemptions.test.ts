@@ -65,6 +65,10 @@ describe('a limit of 0 rejects an exempt request', () => {
     'as a supplied limit': 'user=a~0/hour + role=admin rejected, role=admin~0/hour rejected',
     'unless it is replaced': 'user=banned + pardon=a + role=admin x2',
     'as its only quota': 'own=a + role=admin rejected, own=a + pool=a + role=admin x2',
+    "unless it refunds a blocked customer's quota, like any request":
+      'customer pool=a blocked, own=a + pool=a@-1, own=a + pool=a@-1 + role=admin',
+    'even if the blocked customer also gets a refund':
+      'customer pool=a blocked, pool=a + pool=a@-1 + role=admin rejected',
     'with QUOTA_MODE, only if it would reject any request':
       'with QUOTA_MODE, ip=10.6.6.6 + role=admin rejected, ip=10.6.6.6 + user=a + role=admin x3',
   });
