@@ -93,6 +93,7 @@ const WEIR_0_12 = 'a5af4feac019ab104d6740fea97e619c75b2416b';
 const WEIR_0_13 = '25117faf9f6cb3bd21d9ecc27a923d606333256c';
 const WEIR_0_14 = '71e99af6edd9536ea45657b7a022a0431f674363';
 const WEIR_0_15 = 'b1665ab88ed1ab3b2f0681146116e286393d496f';
+const WEIR_0_16 = '7aaa68b65240b4f1777defb621929a6987e00d85';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -241,7 +242,8 @@ const PROGRAMS = {
   weir012: defineReleaseProgram('Weir 0.12.0', WEIR_0_12),
   weir013: defineReleaseProgram('Weir 0.13.0', WEIR_0_13),
   weir014: defineReleaseProgram('Weir 0.14.0', WEIR_0_14),
-  weir015: defineReleaseProgram('Weir 0.15.0', WEIR_0_15, { isBundled: true }),
+  weir015: defineReleaseProgram('Weir 0.15.0', WEIR_0_15),
+  weir016: defineReleaseProgram('Weir 0.16.0', WEIR_0_16, { isBundled: true }),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
@@ -263,6 +265,7 @@ const OLDER_RELEASES = [
   'weir012',
   'weir013',
   'weir014',
+  'weir015',
 ];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
   (program) => !OLDER_RELEASES.includes(program) && program !== 'promtool3',
@@ -272,7 +275,7 @@ const GROUPS = {
   quick: ['redis'],
   test: UNIT_PROGRAMS,
   seeds: [...UNIT_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir015'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir016'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -281,17 +284,17 @@ const GROUPS = {
     'valkey',
     'toxiproxy',
     'flood',
-    'weir015',
+    'weir016',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
-  gateway: ['redis', 'envoy', 'weir015'],
+  gateway: ['redis', 'envoy', 'weir016'],
   oldestEnvoy: ['redis', 'envoy136', 'chromium'],
   kubernetes: ['redis'],
   prometheus3: ['redis', 'prometheus', 'promtool3'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir015'],
+  bench: ['redis', 'envoy', 'flood', 'weir016'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

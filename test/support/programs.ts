@@ -62,6 +62,7 @@ const NAMES = {
   weir013: 'Weir 0.13.0',
   weir014: 'Weir 0.14.0',
   weir015: 'Weir 0.15.0',
+  weir016: 'Weir 0.16.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -170,6 +171,7 @@ const RELEASES = {
   '0.13.0': 'weir013',
   '0.14.0': 'weir014',
   '0.15.0': 'weir015',
+  '0.16.0': 'weir016',
 } as const;
 export type Release = keyof typeof RELEASES;
 
