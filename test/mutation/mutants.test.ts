@@ -1,6 +1,6 @@
 /**
  * Plants bugs with Stryker in random lines of each area, and counts how many the area's tests notice. MUTATED_LINES sets
- * the size of the sample, and TEST_SEED selects another one. The survivors are listed in .cache/mutation.
+ * the size of the sample, and TEST_SEED selects another one. The survivors and timeouts are listed in .cache/mutation.
  */
 import { spawnSync } from 'node:child_process';
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -16,8 +16,7 @@ const REPORTS = join(ROOT, '.cache/mutation');
 const LINES_PER_AREA = Number(process.env['MUTATED_LINES'] ?? 250);
 const AREA_MS_MAX = 3_600_000;
 /** Some mutants change no behavior, so no area can reach 100%. */
-const KILLED_RATIO_MIN = 0.7;
-const KILLED = new Set(['Killed', 'Timeout']);
+const DETECTED_RATIO_MIN = 0.7;
 const SLOW_TESTS = SUITES.filter((suite) => !UNIT_SUITES.includes(suite)).map(buildSuffixPattern);
 
 interface Mutant {
@@ -54,7 +53,7 @@ function listTests({ tests }: Area): string[] {
   });
 }
 
-function runStryker(area: Area, name: string): { isKilled: boolean; text: string }[] {
+function runStryker(area: Area, name: string): { status: string; text: string }[] {
   const [config, report] = [join(REPORTS, `${name}.config.json`), join(REPORTS, `${name}.json`)];
   const options = {
     mutate: sampleLines(area),
@@ -96,7 +95,7 @@ function runStryker(area: Area, name: string): { isKilled: boolean; text: string
         const line = source.split('\n')[start.line - 1];
         const original = line?.slice(start.column - 1, end.column - 1);
         return {
-          isKilled: KILLED.has(result),
+          status: result,
           text: `${file}:${start.line} ${result}: ${original} → ${replacement}`,
         };
       }),
@@ -111,11 +110,14 @@ beforeAll(async () => {
 test.each(AREAS)('the tests of $folder kill its mutants', { timeout: AREA_MS_MAX }, (area) => {
   const name = area.folder.replaceAll('/', '-');
   const mutants = runStryker(area, name);
-  const survivors = mutants.filter(({ isKilled }) => !isKilled).map(({ text }) => text);
-  const killed = mutants.length - survivors.length;
-  const summary = [`${area.folder}: ${killed} of ${mutants.length} killed`, ...survivors].join(
-    '\n',
-  );
+  const killed = mutants.filter(({ status }) => status === 'Killed').length;
+  // A mutant that hangs the tests would fail CI too, but no assertion has caught it.
+  const timeouts = mutants.filter(({ status }) => status === 'Timeout').length;
+  const survivors = mutants.length - killed - timeouts;
+  const summary = [
+    `${area.folder}: of ${mutants.length} mutants, ${killed} killed, ${timeouts} timed out, ${survivors} survived`,
+    ...mutants.filter(({ status }) => status !== 'Killed').map(({ text }) => text),
+  ].join('\n');
   writeFileSync(join(REPORTS, `${name}.txt`), `${summary}\n`);
-  expect(killed / mutants.length, summary).toBeGreaterThanOrEqual(KILLED_RATIO_MIN);
+  expect((killed + timeouts) / mutants.length, summary).toBeGreaterThanOrEqual(DETECTED_RATIO_MIN);
 });
