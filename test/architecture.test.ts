@@ -127,6 +127,7 @@ describe('the file checker', () => {
     ['test/a.ts', 'export { a as default };'],
     ['src/redis-manager.ts', ''],
     ['src/common/a.ts', ''],
+    ['src/a.ts', 'const start = structuredClone(text.slice(0, 200));'],
     ['src/a.ts', 'class StoreImpl {}'],
     ['src/a.ts', 'interface IStore {}'],
     ['src/a.ts', '// TODO later'],

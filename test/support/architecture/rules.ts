@@ -11,6 +11,8 @@ export interface FileRule {
 const VAGUE_WORD =
   /(?<![a-z])(?:managers?|helpers?|utils?|utility|utilities|common|misc)(?![a-z])/g;
 
+const FILES_THAT_CLONE_OBJECTS = ['src/admin/live/customer-summary.ts', 'src/runtime/v8-flags.ts'];
+
 const hasPrefix = (path: string, ...prefixes: readonly string[]): boolean =>
   prefixes.some((prefix) => path.startsWith(prefix));
 
@@ -41,6 +43,12 @@ export const FILE_RULES: readonly FileRule[] = [
     appliesTo: (path) =>
       hasPrefix(path, 'src/') && !hasPrefix(path, 'src/settings/', 'src/cli/', 'src/main.ts'),
     findViolations: forbid(/(?<![.#\w])process\s*\.\s*env\b/g),
+  },
+  {
+    // Newer versions of Node return a string itself, so a slice would keep its whole source alive.
+    name: 'src copies text with copyText, not with structuredClone',
+    appliesTo: (path) => hasPrefix(path, 'src/') && !FILES_THAT_CLONE_OBJECTS.includes(path),
+    findViolations: forbid(/\bstructuredClone\b/g),
   },
   {
     name: 'modules have no default export',
