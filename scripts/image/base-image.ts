@@ -19,8 +19,8 @@ import { dirname, join } from 'node:path';
 import { findNpmFolder } from './machine-npm.ts';
 import type { Podman } from './podman.ts';
 
-/** Node needs these in addition to the essential packages. */
-const EXTRA_PACKAGES = ['libstdc++6'];
+/** Node needs these in addition to the essential packages. Node 26 also needs libatomic. */
+const EXTRA_PACKAGES = ['libstdc++6', 'libatomic1'];
 const EXCLUDED_PATHS = /^\/usr\/share\/(doc|info|locale|man|zoneinfo)\//;
 /** `dpkg -L` prints thousands of paths. */
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
