@@ -1,9 +1,10 @@
 /** The calls that a replay sends to the store: their size, their pace and their end. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { Unit } from '../../../src/core/rules/unit.ts';
 import { DeferredOutcome } from '../../../src/counters/deferred-outcome.ts';
 import { IGNORE_RESULT } from '../../../src/counters/groups.ts';
 import type { GuardedStoreOptions } from '../../../src/counters/guarded/guarded-counter-store.ts';
-import { chargeSync, group, type TestCharge } from '../../contract/charges.ts';
+import { chargeSync, createMeter, group, type TestCharge } from '../../contract/charges.ts';
 import { createGuard } from './create-guard.ts';
 import { UNAVAILABLE } from './failing-store.ts';
 import { HeldStore } from './held-store.ts';
@@ -47,6 +48,18 @@ test('replays 500 counters at a time, as soon as a request succeeds', () => {
   expect(wait(2 * POLL_MS)).toEqual([500]);
   inner.release();
   expect([wait(10), vi.getTimerCount()]).toEqual([[500, 1], 0]);
+});
+
+test.each([
+  ['token_bucket', [300]],
+  ['sliding_window', [125, 125, 50]],
+] as const)('replays 300 counters of a %s in calls of %j', (algorithm, sizes) => {
+  const { inner, send, wait } = createFixture();
+  const window = createMeter(algorithm, 10, Unit.HOUR);
+  inner.failure = UNAVAILABLE;
+  for (let client = 0; client < 300; client += 1) send(`k${client}`, { window, limit: 10 });
+  inner.failure = null;
+  expect(wait(2 * POLL_MS)).toEqual(sizes);
 });
 
 test.each([
