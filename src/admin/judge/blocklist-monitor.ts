@@ -51,20 +51,27 @@ export class BlocklistMonitor {
     if (episode.seenMs !== history.episode?.seenMs || episode.doubt !== history.episode.doubt)
       this.traffic.remember(name, { episode });
     // The loss goes on behind an override, so that it returns if the override ends before the edit is reverted.
-    const applied = active.applyRuleOverride(domain, list);
-    if (applied.limit.capacity > 0 || active.find(domain)?.forced === 'open') return null;
-    // A revert shows only in the next whole minute, and the override is often cleared before that.
-    const own = this.#deps.traffic.find(domain, list.path);
-    const spared = own ? sumMinutes(own, loss.seenMs - MINUTE_MS).spared : 0;
-    if (spared > HARM_RATIO * (loss.usual?.allowed ?? 0)) return null;
+    if (this.#isLifted(domain, list, loss)) return null;
 
-    const problem = describeDomainLoss(selectTarget(rules, list, applied !== list), loss, now);
+    const isOverridden = active.applyRuleOverride(domain, list) !== list;
+    const problem = describeDomainLoss(selectTarget(rules, list, isOverridden), loss, now);
     // A new first entry changes a list's path, and a new label would restart the alert.
     const rule = this.judgments.get(domain)?.verdict.rule ?? list.path;
     const { text, commands: undo } = problem;
     const [verdict, harmRatio] = loss.doubt ? (['doubt', 0] as const) : (['harm', ratio] as const);
     const common = { domain, rule, isShared: false };
     return { verdict: { ...common, verdict, harmRatio, text, undo }, problems: [problem] };
+  }
+
+  /** Whether an override lets the list's requests through, or did so in the last judged minute. */
+  #isLifted(domain: string, list: Rule, { seenMs, usual }: Episode): boolean {
+    const { active } = this.#deps.overrides;
+    const { capacity } = active.applyRuleOverride(domain, list).limit;
+    if (capacity > 0 || active.find(domain)?.forced === 'open') return true;
+    // A revert shows only in the next whole minute, and the override is often cleared before that.
+    const history = this.#deps.traffic.find(domain, list.path);
+    const spared = history ? sumMinutes(history, seenMs - MINUTE_MS).spared : 0;
+    return spared > HARM_RATIO * (usual?.allowed ?? 0);
   }
 
   /** Returns the list that was blamed when the loss began, or else the one whose requests have risen most since. */
