@@ -1,8 +1,37 @@
-/** Outages that involve plans and blocks. The expectations are model-labelled. */
+/** Outages that involve plans, tiers and blocks. The expectations are model-labelled. */
 import type { Outage } from './outage.ts';
 import { file, limit } from './situations.ts';
 
+const MEMBERS = Array.from({ length: 10 }, (_, n) => `p${n}`).join(', ');
+const listTier = (requests: number, added = ''): string =>
+  `{ key: customer, values: [${MEMBERS}${added}], ${limit(requests, 'minute')} }`;
+const TIER = {
+  limits: file(`${listTier(1000)}, { key: customer, ${limit(60, 'minute')} }`),
+  traffic: [
+    { send: 'customer=p#', clients: 10, rate: 2.7 },
+    { send: 'customer=c#', clients: 20, rate: 1 },
+  ],
+  minutes: [5, 13],
+  rule: 'customer_p0+more',
+  says: 'rejects traffic that used to be allowed',
+  command: '=1000/minute',
+} satisfies Partial<Outage>;
+
 export const CUSTOMER_OUTAGES: readonly Outage[] = [
+  {
+    name: 'one edit cuts a tier and adds a customer to it',
+    ...TIER,
+    events: { 5: (fleet) => fleet.reload(listTier(1000), listTier(1, ', newcomer')) },
+  },
+  {
+    name: 'a tier is cut, and two later edits add customers to it',
+    ...TIER,
+    events: {
+      5: (fleet) => fleet.reload(listTier(1000), listTier(1)),
+      6: (fleet) => fleet.reload('p9', 'p9, first'),
+      9: (fleet) => fleet.reload('p9', 'p9, second'),
+    },
+  },
   {
     name: 'a plan is cut at night, and a second edit changes the default',
     limits: file(`{ key: customer, ${limit(5, 'minute', ', plans: { pro: 600 }')} }`),

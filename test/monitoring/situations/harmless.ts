@@ -42,7 +42,51 @@ const leave = (minute: number, minutes: number): Stream => ({
   rate: (now) => 15 - 12 * Math.min(1, Math.max(0, (now - minute) / minutes)),
 });
 
+const listSlowed = (requests: number, more = ''): string =>
+  `{ key: api_key, values: [a, b], ${more}${limit(requests, 'minute')} }, `;
+const limitBot = (requests: number): string =>
+  `{ key: api_key, value: bot, ${limit(requests, 'minute')} }, `;
+
+/** The file starts with the rule `first`, and a scraper is singled out in minute `onset`. */
+const singleOut = (
+  name: string,
+  first: string,
+  events: NonNullable<Situation['events']>,
+  onset = 5,
+): Harmless => ({
+  name,
+  ticket: 'singles out one value',
+  limits: file(`${first}{ key: api_key, ${limit(600, 'minute')} }`),
+  replicas: 1,
+  traffic: [
+    { ...KEYS, rate: 1 },
+    { send: 'api_key=bot', rate: 4, from: onset - 2 },
+  ],
+  events: { [onset]: (fleet) => fleet.reload('[a, b]', '[a, b, bot]'), ...events },
+  minutes: [onset, onset + 20],
+});
+
 export const HARMLESS: readonly Harmless[] = [
+  singleOut('a scraper joins a list with a low limit', listSlowed(5), {}),
+  singleOut('a scraper joins a new list', '', {
+    2: (fleet) => fleet.reload('[', `[${listSlowed(5)}`),
+  }),
+  singleOut(
+    'a scraper joins a list that has left shadow mode',
+    listSlowed(5, 'shadow_mode: true, '),
+    { 2: (fleet) => fleet.reload('shadow_mode: true, ', '') },
+  ),
+  singleOut(
+    'a scraper joins a list that was cut over an hour ago',
+    listSlowed(1000),
+    { 1: (fleet) => fleet.reload('1000', '5') },
+    65,
+  ),
+  singleOut('a scraper is banned after its own rule was cut and removed', limitBot(9000), {
+    1: (fleet) => fleet.reload('9000', '900'),
+    2: (fleet) => fleet.reload(limitBot(900), ''),
+    5: (fleet) => fleet.reload('[', `[${limitBot(0)}`),
+  }),
   {
     name: 'one tenant abuses 25 keys',
     limits: PER_KEY.replace('60', '20'),
