@@ -1,4 +1,7 @@
-/** Edits of a blocklist, on a site whose 50 users send 3 requests/s while the listed addresses send 2. The expectations are model-labelled. */
+/**
+ * Edits of a blocklist, on a site whose 50 users send 3 requests/s while the listed addresses send 2. A situation near a
+ * threshold has more traffic, so that chance cannot decide it. The expectations are model-labelled.
+ */
 import type { Situation, Stream } from './simulated-fleet.ts';
 import { file, limit } from './situations.ts';
 
@@ -71,11 +74,9 @@ const SITUATIONS: readonly (Partial<BlocklistSituation> & { readonly name: strin
   },
   {
     name: 'one of three load balancers is appended',
-    seed: 1,
-    traffic: [...['10.0.0.3', '10.0.0.4', BALANCER].map((address) => sendUsers(address, 1)), BOTS],
+    traffic: [...['10.0.0.3', '10.0.0.4', BALANCER].map((address) => sendUsers(address, 6)), BOTS],
     events: { 10: append(BALANCER) },
     raises: 'ticket',
-    from: 7,
   },
   {
     name: 'the only load balancer is appended',
@@ -185,15 +186,14 @@ const SITUATIONS: readonly (Partial<BlocklistSituation> & { readonly name: strin
   },
   {
     name: "the users' network is appended while the listed bots send 15 times as much",
-    seed: 1,
-    traffic: [sendUsers(), { ...BOTS, rate: 45 }],
+    traffic: [sendUsers(undefined, 9), { ...BOTS, rate: 135 }],
     events: { 10: append(NETWORK) },
     raises: 'page',
   },
   {
     name: "the users' network is removed again after two thirds of them have left",
-    seed: 1,
-    traffic: [sendUsers(undefined, (minute) => (minute < 15 ? 3 : 1)), BOTS],
+    limits: file(BLOCKLIST),
+    traffic: [sendUsers(undefined, (minute) => (minute < 15 ? 60 : 20)), { ...BOTS, rate: 24 }],
     events: { 10: append(NETWORK), 17: revert },
     raises: 'page',
     until: 9,

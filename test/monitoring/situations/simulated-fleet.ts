@@ -52,8 +52,6 @@ export interface Situation {
   readonly name: string;
   readonly limits: string;
   readonly replicas?: number;
-  /** Fixes the arrivals of a situation that is so close to a threshold that chance can decide it. */
-  readonly seed?: number;
   readonly traffic: readonly Stream[];
   /** By the minute at which they happen. */
   readonly events?: Readonly<Record<number, (fleet: SimulatedFleet) => unknown>>;
@@ -211,7 +209,7 @@ export function useSimulatedFleet() {
 async function play(fleet: SimulatedFleet, situation: Situation) {
   const { replicas = 2, events = {}, minutes: [onset, end] = [ONSET, ONSET + 25] } = situation;
   await fleet.addReplicas(replicas);
-  const random = createSeededRandom(situation.seed ?? deriveSeed(situation.name.length));
+  const random = createSeededRandom(deriveSeed(situation.name.length));
   const scrapes: Scrape[] = [];
   /** Every problem that a replica had, with the seconds since the onset. */
   const problems: (ServiceProblem & { readonly seconds: number })[] = [];
