@@ -4,10 +4,12 @@ import { append, BLOCKLIST, edit, prepend } from './blocklists.ts';
 import { type Situation, type Stream, useSimulatedFleet } from './simulated-fleet.ts';
 import { file } from './situations.ts';
 
+type Raised = keyof typeof KINDS | 'undecided';
+
 interface Course extends Pick<Situation, 'name' | 'traffic'> {
   readonly events: NonNullable<Situation['events']>;
   /** What every replica reports at every poll, by the minute in which it begins. Nothing is reported before the first. */
-  readonly raises: Readonly<Record<number, 'page' | 'ticket' | 'nothing'>>;
+  readonly raises: Readonly<Record<number, Raised>>;
 }
 
 const KINDS = { page: 'mass_rejections', ticket: 'doubtful_rejections', nothing: undefined };
@@ -20,7 +22,7 @@ const LIMITS = file(
   `${BLOCKLIST.replace('minute', 'minute, name: banned')}, { key: remote_address, cidr: [${EXEMPT}], exempt: true }`,
 );
 
-/** In requests/s. With so many, chance moves no minute across a threshold. */
+/** In requests/s. With fewer, chance would move minutes across the thresholds. */
 const USUAL_RATE = 50;
 /** `share` is the fraction of the usual traffic, before and from minute 20. */
 const send = (address: string, share: number, laterShare = share): Stream => ({
@@ -55,7 +57,8 @@ const COURSES: readonly Course[] = [
     name: 'an entry is narrowed to a scraper with 15% of the calls',
     traffic: withScraper(0.15),
     events: CORRECTION,
-    raises: { 13: 'page', 18: 'nothing' },
+    // A minute that happens to miss under a tenth of the calls ends the page sooner.
+    raises: { 13: 'page', 16: 'undecided', 18: 'nothing' },
   },
   // A false alarm that docs/reference/alerts.md admits.
   {
@@ -119,9 +122,10 @@ const play = useSimulatedFleet();
 test.each(COURSES)('$name', async ({ raises, ...course }) => {
   const { problems } = await play({ ...course, limits: LIMITS, minutes: [0, END] });
   const found = problems.filter(({ kind }) => kind.endsWith('rejections'));
-  let raised: keyof typeof KINDS = 'nothing';
+  let raised: Raised = 'nothing';
   for (let minute = 0; minute < END; minute++) {
     raised = raises[minute] ?? raised;
+    if (raised === 'undecided') continue;
     // The previous minute is judged once all replicas have reported it, so a change takes a few polls.
     const fromSecond = minute in raises ? 20 : 0;
     const kinds = found
