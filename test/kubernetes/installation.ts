@@ -1,6 +1,6 @@
 /**
  * rollout.test.ts runs this script in an isolated network. It runs the deployment guide's Helm block as printed, upgrades the
- * release, and prints the results as JSON.
+ * release, follows the manual's edits of it, and prints the results as JSON.
  */
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,6 +8,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { readCodeBlock } from '../support/docs/code-blocks.ts';
 import { runShell } from '../support/docs/page-shell.ts';
 import { Cluster, type ClusterOptions, until } from './cluster.ts';
+import { followHelmEdits } from './helm-edits.ts';
 import { buildRedis } from './redis.ts';
 
 const K8S = fileURLToPath(new URL('../../k8s', import.meta.url));
@@ -55,5 +56,7 @@ await until(() => {
   return snapshotOwners.length > 0;
 });
 
-process.stdout.write(JSON.stringify({ installed, upgraded, user, snapshotOwners }));
+const edits = await followHelmEdits(runInClone);
+
+process.stdout.write(JSON.stringify({ installed, upgraded, user, snapshotOwners, edits }));
 process.exit(0);

@@ -69,9 +69,9 @@ beforeAll(async () => {
 }, TEST_MS_MAX);
 
 test(
-  'installs as the guide says, and upgrades to a Flux version and an arbitrary user',
+  'installs as the guide says, upgrades to a Flux version and an arbitrary user, and takes the printed edits',
   async () => {
-    const { installed, upgraded, user, snapshotOwners } = await runScenario(
+    const { installed, upgraded, user, snapshotOwners, edits } = await runScenario(
       INSTALLATION,
       [options, HELM],
       SCENARIO_MS_MAX,
@@ -80,6 +80,23 @@ test(
     expect(upgraded).toMatch(/Phase: +Succeeded/);
     expect(user).toBe(1_000_680_000);
     expect(new Set(snapshotOwners)).toEqual(new Set([user]));
+    expect(edits).toEqual({
+      'add a file and a setting': 'old.yaml: 5, shop.yaml: 5, SHADOW_MODE',
+      'removal with --reuse-values': 'old.yaml: 5, shop.yaml: 5, SHADOW_MODE',
+      'repeat without --set': 'shop.yaml: 5',
+      'add both again': 'old.yaml: 5, shop.yaml: 5, SHADOW_MODE',
+      'printed removal': 'shop.yaml: 5',
+      'printed emergency edit': 'shop.yaml: 500',
+      'put the edit in the values': 'shop.yaml: 500',
+      'later upgrade': 'shop.yaml: 200',
+      'second emergency edit': 'shop.yaml: 900',
+      rollback: 'shop.yaml: 500',
+      'third emergency edit': 'shop.yaml: 700',
+      'upgrade without the edit': 'shop.yaml: 500',
+      'kubectl edit': 'shop.yaml: 300',
+      'upgrade after kubectl edit': expect.stringContaining('conflict with "kubectl-edit"'),
+      'repeat with --force-conflicts': 'shop.yaml: 100',
+    });
   },
   TEST_MS_MAX,
 );

@@ -154,7 +154,7 @@ describe.skipIf(SKIPS_TLS_TESTS)('a Redis with a password and TLS', () => {
   const renderHelm = async (auth: string): Promise<Manifest[]> => [
     ...(await renderSecret(auth)),
     ...(await renderCommands(
-      `${readExample('helm upgrade').trimEnd()} --set-file 'limits.files.shop\\.yaml=limits/shop.yaml'`,
+      `${readExample('helm upgrade --install').trimEnd()} --set-file 'limits.files.shop\\.yaml=limits/shop.yaml'`,
     )),
   ];
 
