@@ -1,13 +1,18 @@
 /** A RuleRegistry whose loads a test can await. */
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { formatProblem } from '../../src/config/problem.ts';
 import { createDirectoryFeed } from '../../src/config/reload/limits-feed.ts';
-import { type LoadStats, RuleRegistry } from '../../src/config/reload/rule-registry.ts';
-import type { RuleStats } from '../../src/core/counting/rule-stats.ts';
+import {
+  type LoadStats,
+  RuleRegistry,
+  type RuleRegistryOptions,
+} from '../../src/config/reload/rule-registry.ts';
 import { HITS_UNSET } from '../../src/core/rules/request.ts';
 import type { RuleSet } from '../../src/core/rules/rule-set.ts';
 import { Check } from '../../src/core/verdict/check.ts';
+import { awaitWithin } from '../../src/runtime/waits.ts';
 import { compileOptions } from './build-limits-file.ts';
+import { forbidLeftovers } from './leftovers.ts';
 
 /** What the listener received for one load. */
 export interface Load {
@@ -19,43 +24,27 @@ export interface Load {
   broken: readonly string[];
 }
 
-export interface TestRegistry {
-  readonly registry: RuleRegistry;
-  readonly first: Load;
-  /** Resolves with the first load that satisfies `predicate`. */
-  until(predicate: (load: Load) => boolean): Promise<Load>;
-  /** One entry per listener call. */
-  readonly events: readonly string[];
-}
-
-export interface RegistryOptions {
-  readonly merge?: boolean;
+export interface RegistryOptions extends Partial<Omit<RuleRegistryOptions, 'compile'>> {
   readonly watchRoot?: string;
-  readonly bindStats?: () => RuleStats;
-  readonly delayedMs?: number;
+  readonly compile?: Partial<RuleRegistryOptions['compile']>;
 }
 
-export async function startRegistry(
-  path: string,
-  options: RegistryOptions = {},
-): Promise<TestRegistry> {
+/** Returns a registry that has not started. It watches `path` unless it gets a `feed`, and closes after the test. */
+export function createRegistry(path: string, options: RegistryOptions = {}) {
   let load: Load = { set: null, stats: null, errors: [], kept: [], broken: [] };
+  /** One entry per listener call. */
   const events: string[] = [];
-  const waiting = new Set<() => void>();
+  const onEvent = new Set<() => void>();
   const record = (name: string, change: Partial<Load>): void => {
     load = { ...load, ...change };
     events.push(name);
-    for (const wake of waiting) wake();
+    for (const wake of onEvent) wake();
   };
-  const { delayedMs, bindStats = compileOptions.bindStats } = options;
+  const { watchRoot = null, compile, ...overrides } = options;
   const registry = new RuleRegistry({
-    ...(delayedMs === undefined ? {} : { delayedMs }),
-    feed: createDirectoryFeed({
-      directory: { path, ignoreDotFiles: false },
-      watchRoot: options.watchRoot ?? null,
-    }),
-    merge: options.merge ?? false,
-    compile: { ...compileOptions, bindStats, failureMode: 'error' },
+    feed: createDirectoryFeed({ directory: { path, ignoreDotFiles: false }, watchRoot }),
+    merge: false,
+    compile: { ...compileOptions, failureMode: 'error', ...compile },
     listener: {
       loaded: (set, stats) => record('loaded', { set, stats, errors: [], kept: [], broken: [] }),
       rejected: (problems, { kept, broken }) => {
@@ -64,20 +53,37 @@ export async function startRegistry(
       },
       delayed: (runningMs) => record(`delayed ${runningMs}`, {}),
     },
+    ...overrides,
   });
   onTestFinished(() => registry.close());
-  await registry.start();
-  const until = (predicate: (current: Load) => boolean): Promise<Load> =>
-    new Promise((resolve) => {
-      const check = (): void => {
-        if (!predicate(load)) return;
-        waiting.delete(check);
-        resolve(load);
-      };
-      waiting.add(check);
-      check();
-    });
-  return { registry, first: load, until, events };
+  return { registry, events, onEvent, readLoad: (): Load => load };
+}
+
+/** Starts a registry on the real clock. The test fails if the registry leaves anything behind. */
+export async function startRegistry(path: string, options: RegistryOptions = {}) {
+  forbidLeftovers();
+  const { registry, events, onEvent, readLoad } = createRegistry(path, options);
+  await expectToSettle(registry.start());
+  /** Resolves with the first load that satisfies `predicate`. */
+  const until = (predicate: (load: Load) => boolean): Promise<Load> => {
+    const { promise, resolve } = Promise.withResolvers<Load>();
+    const check = (): void => {
+      if (!predicate(readLoad())) return;
+      onEvent.delete(check);
+      resolve(readLoad());
+    };
+    onEvent.add(check);
+    check();
+    return expectToSettle(promise);
+  };
+  return { registry, first: readLoad(), until, events, readLoad };
+}
+
+/** Awaits `work`, but fails after the timeout of `expect.poll` instead of the much longer one of the test. */
+export async function expectToSettle<T>(work: Promise<T>): Promise<T> {
+  const settled = Promise.allSettled([work]);
+  await expect.poll(() => awaitWithin(settled, 1000), { message: 'never settled' }).toBeDefined();
+  return work;
 }
 
 /**

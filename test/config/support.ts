@@ -7,6 +7,10 @@ import { onTestFinished } from 'vitest';
 
 export { buildLimitsFile, compileOptions } from './build-limits-file.ts';
 
+/** Builds a file with one rule that allows `requests` for each value of `key`. */
+export const withLimit = (domain: string, requests: number, key = 'k'): string =>
+  `domain: ${domain}\ndescriptors:\n  - {key: ${key}, rate_limit: {unit: hour, requests_per_unit: ${requests}}}\n`;
+
 /** Creates a temporary directory with these files, and removes it after the test. */
 export function createLimitsDirectory(
   files: Readonly<Record<string, string | Uint8Array>> = {},

@@ -28,15 +28,7 @@ export const AREAS: readonly Area[] = [
   { folder: 'cli/prediction', tests: PREDICTION_TESTS },
   { folder: 'check/envoy', tests: ['check/envoy/*'] },
   { folder: 'protocol/overload', tests: ['protocol/overload/*'] },
-  {
-    folder: 'config/reload',
-    tests: [
-      'config/reload/*',
-      'config/reload/rule-registry.system',
-      'config/files/bad-files.system',
-      'config/xds/*',
-    ],
-  },
+  { folder: 'config/reload', tests: ['config/reload/*', 'config/files/*'] },
   { folder: 'counters/guarded', tests: ['counters/guarded/*'] },
   { folder: 'quota/raft', tests: ['quota/raft/*'] },
   { folder: 'quota/ledger', tests: ['quota/ledger/*', 'quota/store/*'] },

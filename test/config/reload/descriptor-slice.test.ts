@@ -21,44 +21,45 @@ const PLAIN: DescriptorConfig = { ...DEFAULT_DESCRIPTOR, key: 'k' };
 /** A case name and the descriptor's fields. */
 type Row = [string, Partial<DescriptorConfig>];
 
+const ROWS: Row[] = [
+  ['nothing but a key', {}],
+  ['a value and a depth', { value: 'ü*', depth: 63 }],
+  ['a limit', { limit: LIMIT }],
+  ['a limit of 0', { limit: { ...LIMIT, requestsPerUnit: 0, unit: Unit.SECOND } }],
+  ['an unlimited rule', { limit: { ...LIMIT, unlimited: true, unit: Unit.UNKNOWN } }],
+  ['shadow_mode', { shadowMode: true }],
+  ['quota_mode', { quotaMode: true }],
+  ['detailed_metric', { detailedMetric: true }],
+  ['value_to_metric', { valueToMetric: true }],
+  ['share_threshold', { shareThreshold: true }],
+  ['a name', { limit: { ...LIMIT, name: 'n' } }],
+  ['replaces', { limit: { ...LIMIT, replaces: ['n'] } }],
+  ['a lease', { limit: { ...LIMIT, isLeased: true } }],
+  ['metadata', { metadata: { a: [1, null] } }],
+  ...FAILURE_MODES.map((failureMode): Row => [failureMode, { failureMode }]),
+  ['critical', { isCritical: true }],
+  ['not critical', { isCritical: false }],
+  ['a critical fail-open rule', { failureMode: 'open', isCritical: true, limit: LIMIT, depth: 2 }],
+  ['several optional fields', { isCritical: false, failureMode: 'error', limit: LIMIT }],
+  ['a critical local rule with metadata', { failureMode: 'local', isCritical: true, metadata: {} }],
+  ['a field of a later version', { failureMode: 'local', burst: 1 } as Row[1]],
+  ['a limit’s field of a later version', { limit: { ...LIMIT, burst: 1 } }],
+];
+
 /** Encodes, clones and decodes, as a message between threads does. */
 function roundTrip(descriptors: readonly DescriptorConfig[]): DescriptorConfig[] {
   return [...decodeSlice(structuredClone(encodeSlice(descriptors)))];
 }
 
 describe('a slice of descriptors', () => {
-  test.each<Row>([
-    ['nothing but a key', {}],
-    ['a value and a depth', { value: 'ü*', depth: 63 }],
-    ['a limit', { limit: LIMIT }],
-    ['a limit of 0', { limit: { ...LIMIT, requestsPerUnit: 0, unit: Unit.SECOND } }],
-    ['an unlimited rule', { limit: { ...LIMIT, unlimited: true, unit: Unit.UNKNOWN } }],
-    ['shadow_mode', { shadowMode: true }],
-    ['quota_mode', { quotaMode: true }],
-    ['detailed_metric', { detailedMetric: true }],
-    ['value_to_metric', { valueToMetric: true }],
-    ['share_threshold', { shareThreshold: true }],
-    ['a name', { limit: { ...LIMIT, name: 'n' } }],
-    ['replaces', { limit: { ...LIMIT, replaces: ['n'] } }],
-    ['a lease', { limit: { ...LIMIT, isLeased: true } }],
-    ['metadata', { metadata: { a: [1, null] } }],
-    ...FAILURE_MODES.map((failureMode): Row => [failureMode, { failureMode }]),
-    ['critical', { isCritical: true }],
-    ['not critical', { isCritical: false }],
-    [
-      'a critical fail-open rule',
-      { failureMode: 'open', isCritical: true, limit: LIMIT, depth: 2 },
-    ],
-    ['several optional fields', { isCritical: false, failureMode: 'error', limit: LIMIT }],
-    [
-      'a critical local rule with metadata',
-      { failureMode: 'local', isCritical: true, metadata: {} },
-    ],
-    ['a field of a later version', { failureMode: 'local', burst: 1 } as Row[1]],
-    ['a limit’s field of a later version', { limit: { ...LIMIT, burst: 1 } }],
-  ])('preserves %s', (_name, fields) => {
+  test.each<Row>(ROWS)('preserves %s', (_name, fields) => {
     const descriptor = { ...PLAIN, ...fields };
     const list = [{ ...PLAIN, key: 'before' }, descriptor, { ...PLAIN, key: 'after' }];
+    expect(roundTrip(list)).toStrictEqual(list);
+  });
+
+  test('keeps apart descriptors that differ in one field, and repeats each correctly', () => {
+    const list = [...ROWS, ...ROWS].map(([key, fields]) => ({ ...PLAIN, key, ...fields }));
     expect(roundTrip(list)).toStrictEqual(list);
   });
 

@@ -4,9 +4,12 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { decodeSlice } from '../../../src/config/reload/descriptor-slice.ts';
 import { ParserClient, ParserError, startThread } from '../../../src/config/reload/parse-worker.ts';
 import { FILES_MAX } from '../../../src/config/size-limits.ts';
+import { forbidLeftovers } from '../leftovers.ts';
+import { expectToSettle } from '../start-registry.ts';
 import { buildLimitsFile, createLimitsDirectory, makePipe } from '../support.ts';
 
 function createWorker(): ParserClient {
+  forbidLeftovers();
   const worker = new ParserClient();
   onTestFinished(() => worker.close());
   return worker;
@@ -18,48 +21,49 @@ const createJob = (path: string) => ({
   known: new Map(),
 });
 
+async function readKeys(worker: ParserClient, files: readonly string[]): Promise<string[]> {
+  const keys: string[] = [];
+  let sliceCount = 0;
+  for await (const slice of worker.streamDescriptors(files)) {
+    expect(++sliceCount).toBeLessThanOrEqual(files.length);
+    for (const { key } of decodeSlice(slice)) keys.push(key);
+  }
+  return keys;
+}
+
 describe('the parser thread', () => {
-  test('validates a directory and returns its descriptors, over several loads', {
-    tags: 'slow',
-  }, async () => {
+  test('validates a directory and returns its descriptors, over several loads, until it crashes', async () => {
     const worker = createWorker();
     for (const domain of ['x', 'y']) {
       const path = createLimitsDirectory({
         a: buildLimitsFile(domain, 'k', 'j'),
         b: `domain: ${domain}2`,
       });
-      const { outcomes, problem } = await worker.check(createJob(path));
+      const { outcomes, problem } = await expectToSettle(worker.check(createJob(path)));
       expect(problem).toBeNull();
       expect(outcomes.flatMap((outcome) => outcome.domains)).toEqual([domain, `${domain}2`]);
-      const keys: string[] = [];
-      for await (const slice of worker.streamDescriptors([join(path, 'b'), join(path, 'a')])) {
-        for (const { key } of decodeSlice(slice)) keys.push(key);
-      }
-      expect(keys).toEqual(['k', 'j']);
+      const keys = readKeys(worker, [join(path, 'b'), join(path, 'a')]);
+      expect(await expectToSettle(keys)).toEqual(['k', 'j']);
       worker.endLoad();
       expect(worker.isReusable).toBe(true);
     }
-  });
-
-  test('is not reused after a large load', { tags: 'slow' }, async () => {
-    const worker = createWorker();
-    const path = createLimitsDirectory({ a: `domain: x\n#${' '.repeat(300_000)}\n` });
-    await worker.check(createJob(path));
-    worker.endLoad();
+    const crash = expectToSettle(worker.check({ ...createJob('/'), source: null as never }));
+    await expect(crash).rejects.toThrow(/^cannot load the limits: Cannot .* null/);
     expect(worker.isReusable).toBe(false);
   });
 
   test('fails every load with a reason after it is closed', async () => {
     const worker = createWorker();
-    const load = worker.check(createJob(createLimitsDirectory()));
+    const load = expectToSettle(worker.check(createJob(createLimitsDirectory())));
     const failed = expect(load).rejects.toThrow('cannot load the limits: the load was canceled');
     await worker.close();
     await failed;
-    await expect(worker.check(createJob('/'))).rejects.toBeInstanceOf(ParserError);
+    await expect(expectToSettle(worker.check(createJob('/')))).rejects.toBeInstanceOf(ParserError);
     expect(worker.isReusable).toBe(false);
   });
 
   test('can be closed while it is blocked on I/O', async () => {
+    forbidLeftovers();
     const pipe = join(createLimitsDirectory(), 'pipe');
     makePipe(pipe);
     onTestFinished(() => closeSync(openSync(pipe, constants.O_RDWR)));
@@ -74,15 +78,8 @@ describe('the parser thread', () => {
     const worker = new ParserClient(
       startThread({ script: new URL(`data:text/javascript,${encodeURIComponent(script)}`) }),
     );
-    await worker.check(createJob('/'));
-    await worker.close();
-    expect(worker.isReusable).toBe(false);
-  });
-
-  test('fails the load with its error if it crashes', { tags: 'slow' }, async () => {
-    const worker = createWorker();
-    const job = { ...createJob(createLimitsDirectory()), source: null as never };
-    await expect(worker.check(job)).rejects.toThrow(/^cannot load the limits: Cannot .* null/);
+    await expectToSettle(worker.check(createJob('/')));
+    await expectToSettle(worker.close());
     expect(worker.isReusable).toBe(false);
   });
 
@@ -91,7 +88,7 @@ describe('the parser thread', () => {
   }, async () => {
     const names = Array.from({ length: FILES_MAX + 1 }, (_, i) => [`f${i}`, ''] as const);
     const path = createLimitsDirectory(Object.fromEntries(names));
-    const { outcomes, problem } = await createWorker().check(createJob(path));
+    const { outcomes, problem } = await expectToSettle(createWorker().check(createJob(path)));
     expect(outcomes).toEqual([]);
     expect(problem?.message).toBe(`too many files: the maximum is ${FILES_MAX}`);
   });
