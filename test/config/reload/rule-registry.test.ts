@@ -240,6 +240,14 @@ describe('merged files', () => {
     expect([findLimit(fixed.set, 'x', 'b'), fixed.errors]).toEqual([3, []]);
   });
 
+  test('fall back to their newest valid text, even if another domain keeps an older one', async () => {
+    const { reload } = await start({ a: withLimit('x', 1), c: withLimit('y', 1, 'c') }, merge);
+    await reload({ a: withLimit('y', 2), b: INVALID });
+    await reload({ b: `${INVALID}bar: 1\n` });
+    const { set } = await reload({ a: '{' });
+    expect([findLimit(set, 'x', 'k'), findLimit(set, 'y', 'k')]).toEqual([1, 2]);
+  });
+
   test('are active from startup if valid, even if another is invalid', async () => {
     const { first } = await start(
       { a: withLimit('x', 1), b: 'domain: x\n\tdescriptors:\n' },
