@@ -6,8 +6,9 @@ import {
   computeFingerprint,
   decodeLedger,
   encodeLedger,
+  hashLedger,
 } from '../../../src/quota/ledger/ledger-codec.ts';
-import { LedgerBench } from './support/ledger-bench.ts';
+import { COUNT, LedgerBench, RATE, type UntimedCommand } from './support/ledger-bench.ts';
 
 test.each([0, 1, 127, 128, 16_383, 16_384, 2 ** 32, Number.MAX_SAFE_INTEGER])(
   'round-trips the number %i',
@@ -51,6 +52,58 @@ describe('command encoding', () => {
   });
 });
 
+/** Voters of different releases exchange these bytes, and read them from their disks. */
+describe('the released format', () => {
+  const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+  const share = { resource: 'r', session: 3, generation: 4 };
+
+  test.each<[UntimedCommand, string]>([
+    [{ kind: 'open-session', instance: 'é', incarnation: 300 }, '01010702c3a9ac02'],
+    [{ kind: 'close-session', session: 3 }, '01020703'],
+    [{ kind: 'expire-session', session: 3 }, '01030703'],
+    [{ kind: 'allocate', ...share, amount: 5, burst: 6 }, '010407017203040506'],
+    [{ kind: 'revoke', ...share, amount: 5, burst: 6 }, '010507017203040506'],
+    [{ kind: 'ack', ...share }, '01060701720304'],
+    [
+      {
+        kind: 'report',
+        session: 3,
+        sequence: 2,
+        items: [{ resource: 'r', window: 4, used: 5, returned: 6 }],
+      },
+      '0107070302010172040506',
+    ],
+    [{ kind: 'set-quota', resource: 'r', quota: null }, '010807017200'],
+    [{ kind: 'set-quota', resource: 'r', quota: COUNT }, '0108070172016401'],
+    [{ kind: 'set-quota', resource: 'r', quota: RATE }, '01080701720264010a'],
+    [{ kind: 'set-time' }, '010907'],
+  ])('of the command %j is unchanged', (command, hex) => {
+    expect(toHex(encodeCommand({ ...command, ts: 7 }))).toBe(hex);
+  });
+
+  test('of a snapshot and its fingerprint is unchanged', () => {
+    const bench = new LedgerBench();
+    bench.apply({ kind: 'set-quota', resource: 'a', quota: COUNT });
+    bench.allocate('c', 2, 30);
+    bench.allocate('c', 1, 20);
+    bench.report(1, 6, 7);
+    bench.allocate('r', 2, 50, 8);
+    bench.revoke(2, 40, 4);
+    expect([toHex(encodeLedger(bench.ledger)), hashLedger(bench.ledger)]).toEqual([
+      '01904e060201016105010201620100030161016401904e0000000000000163016401904e2b3206070002010304904e140607020303904e1e000001720264010a0102030632082804',
+      'fafa6161516d4511',
+    ]);
+  });
+});
+
+test('a truncated text is rejected even if nothing follows it', () => {
+  expect(() => new ByteReader(Uint8Array.of(2, 97)).text()).toThrow(MalformedBytes);
+});
+
+test('a name keeps a leading byte order mark', () => {
+  expect(new ByteReader(new ByteWriter().text('\ufeffa').finish()).text()).toBe('\ufeffa');
+});
+
 describe('corrupt snapshots', () => {
   const encodeCorrupted = (corrupt: (bench: LedgerBench) => void): Uint8Array => {
     const bench = new LedgerBench();
@@ -78,6 +131,17 @@ describe('corrupt snapshots', () => {
       ({ rate }) => changeShare(rate.shares, { target: { rate: 11, burst: 1 } }),
     ],
     [
+      'a target above the held burst',
+      ({ rate }) => changeShare(rate.shares, { target: { rate: 10, burst: 2 } }),
+    ],
+    [
+      'an overspent share whose totals add up',
+      ({ count }) => {
+        changeShare(count.shares, { used: 11 });
+        count.totals = { ...count.totals, used: 11 };
+      },
+    ],
+    [
       'an empty share',
       ({ rate }) =>
         changeShare(rate.shares, { held: { rate: 0, burst: 0 }, target: { rate: 0, burst: 0 } }),
@@ -91,6 +155,9 @@ describe('corrupt snapshots', () => {
     [[9], 'version 9'],
     [[1, 0, 1, 1, 2, 1, 97, 0, 0, 0], 'session has a future generation'],
     [[1, 0, 5, 2, 2, 1, 97, 0, 0, 1, 1, 98, 0, 0, 0], 'out of order'],
+    [[1, 0, 5, 2, 2, 1, 97, 0, 0, 2, 1, 98, 0, 0, 0], 'out of order'],
+    [[1, 0, 5, 0, 2, 1, 98, 2, 1, 1, 1, 0, 1, 97, 2, 1, 1, 1, 0], 'out of order'],
+    [[1, 0, 5, 0, 0, 0], 'trailing bytes'],
     [[1, 0, 5, 1, 2, 0, 0, 0, 0], 'name'],
     [[1, 0, 5, 0, 1, 1, 97, 0], 'no quota'],
   ])('rejects the bytes %j: %s', (bytes, message) => {

@@ -8,7 +8,8 @@ import { decodeLedger, encodeLedger, hashLedger } from '../../../src/quota/ledge
 import { computeOutstanding } from '../../../src/quota/ledger/share.ts';
 import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
-import { type RawCommand, rawCommand, resolveCommand } from './support/commands.ts';
+import { advanceTime, type RawCommand, rawCommand, resolveCommand } from './support/commands.ts';
+import { LedgerModel } from './support/ledger-model.ts';
 
 const rawCommands = fc.array(rawCommand, { minLength: 1, maxLength: 150, size: 'max' });
 
@@ -29,7 +30,7 @@ function play(
 ): Command[] {
   let ts = 1_000_000;
   return list.map((raw) => {
-    ts += raw.pause;
+    ts = advanceTime(ts, raw);
     const command = resolveCommand(raw, ledger, ts);
     const outcome = ledger.apply(command, 1);
     onStep?.({ command, outcome });
@@ -74,9 +75,49 @@ describe('after any commands', () => {
     },
   );
 
-  test('no grant exceeds a limit', () => {
+  testRounds(
+    "a count grants exactly what its window has left, up to the window's last millisecond",
+    { short: 60, long: 300 },
+    (numRuns) => {
+      forAnyCommands(numRuns, (list) => {
+        const [ledger, model] = [new Ledger(), new LedgerModel()];
+        const counts = list
+          .filter(({ pick }) => pick !== 6)
+          .map((raw) => ({ ...raw, resource: raw.resource === 1 ? 1 : 0 }));
+        play(counts, ledger, ({ command, outcome }) => {
+          const granted = model.apply(command, outcome);
+          if (granted !== null)
+            expect(outcome.kind === 'shared' ? outcome.amount : 0).toBe(granted);
+          for (const [name, account] of ledger.accounts) {
+            if (account.kind === 'count')
+              expect(account.getRemaining(ledger.time)).toBe(model.getRemaining(name));
+          }
+        });
+      });
+    },
+  );
+
+  testRounds(
+    "each session's resources are those in which it has a share",
+    { short: 20, long: 100 },
+    (numRuns) => {
+      forAnyCommands(numRuns, (list) => {
+        const ledger = new Ledger();
+        const sessions = new Set<number>();
+        play(list, ledger, () => {
+          for (const session of ledger.sessions.keys()) sessions.add(session);
+        });
+        for (const session of sessions) {
+          const held = [...ledger.accounts].filter(([, { shares }]) => shares.has(session));
+          expect(ledger.getResources(session)).toEqual(new Set(held.map(([name]) => name)));
+        }
+      });
+    },
+  );
+
+  testRounds('no grant exceeds a limit', { short: 100, long: 300 }, (numRuns) => {
     let grants = 0;
-    forAnyCommands(300, (list) => {
+    forAnyCommands(numRuns, (list) => {
       const ledger = new Ledger();
       let ts = 1_000_000;
       for (const raw of list) {
@@ -96,7 +137,7 @@ describe('after any commands', () => {
         }
       }
     });
-    expect(grants).toBeGreaterThan(1000);
+    expect(grants).toBeGreaterThan((numRuns * 1000) / 300);
   });
 
   testRounds(

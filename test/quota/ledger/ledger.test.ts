@@ -108,6 +108,18 @@ describe('a count quota', () => {
     expect(bench.count.getRemaining(bench.ts)).toBe(30);
   });
 
+  test.each<UntimedCommand>([{ kind: 'expire-session', session: 1 }, setQuota('c', COUNT)])(
+    'starts new totals when $kind is the first command of a window',
+    (command) => {
+      const bench = new LedgerBench();
+      bench.allocate('c', 1, 100);
+      bench.report(1, 30, 20);
+      bench.ts = 11_000;
+      bench.apply(command);
+      expect(bench.count.totals).toMatchObject({ granted: 50, used: 0, returned: 0 });
+    },
+  );
+
   test('strands an old share when the session gets one in the next window', () => {
     const bench = new LedgerBench();
     bench.allocate('c', 1, 100);
@@ -137,6 +149,32 @@ describe('a count quota', () => {
     bench.report(1, 20, 60);
     expect(bench.count.isOvercommitted(bench.ts)).toBe(false);
     expect(bench.allocate('c', 2, 50)).toBe('shared 30');
+  });
+
+  test('is not overcommitted at exactly its limit', () => {
+    const bench = new LedgerBench();
+    bench.allocate('c', 1, 100);
+    expect(bench.count.isOvercommitted(bench.ts)).toBe(false);
+  });
+
+  test('keeps its taken hits when time is rewound, and drops its shares', () => {
+    const bench = new LedgerBench();
+    bench.allocate('c', 1, 80);
+    bench.report(1, 5, 0);
+    bench.ts = 5500;
+    bench.apply({ kind: 'set-time' });
+    expect([...bench.ledger.sessions.values()]).toMatchObject([
+      { id: 4, instance: 'a', sequence: 0 },
+      { id: 5, instance: 'b' },
+    ]);
+    expect([bench.count.window, bench.count.shares.size]).toEqual([5000, 0]);
+    expect([bench.count.getRemaining(5999), bench.count.getRemaining(6000)]).toEqual([20, 100]);
+  });
+
+  test('keeps its sessions when time is set to the current time', () => {
+    const bench = new LedgerBench();
+    bench.apply({ kind: 'set-time' });
+    expect([...bench.ledger.sessions.keys()]).toEqual([1, 2]);
   });
 
   test('rejects revoke and ack commands', () => {
@@ -217,6 +255,20 @@ describe('a rate quota', () => {
     expect(act(bench)).toBe(outcome);
   });
 
+  test('raises or lowers only the burst of a share', () => {
+    const bench = new LedgerBench();
+    bench.allocate('r', 1, 50, 5);
+    bench.allocate('r', 1, 10, 8);
+    expect(bench.rate.held).toEqual({ rate: 50, burst: 8 });
+    bench.revoke(1, 50, 0);
+    bench.ack(1);
+    expect(bench.rate.held).toEqual({ rate: 50, burst: 0 });
+    bench.allocate('r', 2, 5, 5);
+    bench.revoke(2, 0, 5);
+    bench.ack(2);
+    expect(bench.rate.held).toEqual({ rate: 50, burst: 5 });
+  });
+
   test('frees a share when its session ends', () => {
     const bench = new LedgerBench();
     bench.allocate('r', 1, 100, 10);
@@ -258,7 +310,7 @@ describe('quotas and reports', () => {
     expect(bench.apply(forget)).toBe('done');
   });
 
-  test('limits the number of resources and of shares per session', { tags: 'slow' }, () => {
+  test('limits the number of resources and of shares per session', () => {
     const bench = new LedgerBench();
     for (let index = 2; index < RESOURCES_MAX; index += 1) {
       bench.apply(setQuota(`x${index}`, COUNT));

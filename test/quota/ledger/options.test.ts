@@ -15,6 +15,11 @@ describe('quota options', () => {
     expect(() => assertQuotaOptions(QUOTA_DEFAULTS)).not.toThrow();
   });
 
+  test('accept values at their bounds', () => {
+    const bounds = { drift: 0, headroom: 4, electionMsMax: 3000, ttlMs: 9000, urgentMs: 500 };
+    expect(() => assertQuotaOptions({ ...QUOTA_DEFAULTS, ...bounds })).not.toThrow();
+  });
+
   test.each<[Partial<QuotaOptions>, RegExp]>([
     [{ ttlMs: 0 }, /ttlMs/],
     [{ ttlMs: Number.NaN }, /ttlMs/],

@@ -112,6 +112,24 @@ describe('a response that follows another one immediately', () => {
   });
 });
 
+test('a full request gets a full response, also if it is an earlier leader that the holder has seen', () => {
+  const fleet = createSettledFleet();
+  const full = fleet.holder('a').toFullRequest(fleet.request('a'));
+  const expected = { isPartial: false, grants: [{ resource: 'r' }] };
+  expect(fleet.respond(full)).toMatchObject(expected);
+  fleet.elect('lead');
+  fleet.respond(full);
+  expect(fleet.respond({ ...full, base: 1 })).toMatchObject(expected);
+});
+
+test('a rate without a share is not reported as removed while the holder wants it', () => {
+  const fleet = new Fleet('lead', 'a');
+  fleet.track('r', { ...RATE, limit: 1, burst: 1 }, 'lead', 'a');
+  fleet.advance(6000);
+  fleet.renew('a');
+  expect([fleet.renew('a'), fleet.spend('a', 'r', 1)]).toEqual([[], SpendResult.AT_LEADER]);
+});
+
 test('a delayed request does not undo a later one', () => {
   const fleet = createSettledFleet();
   const delayed = fleet.holder('a').toFullRequest(fleet.request('a'));
@@ -162,16 +180,23 @@ test('polling for a contended rate adds no usage reports to the log', () => {
   expect(fleet.exchange('a').response).toMatchObject({ pollMs: 0 });
 });
 
-test("the leader's own resources displace the rates that it tracks for other replicas", {
-  tags: 'slow',
-}, () => {
+test("the leader's own resources displace the rates that it tracks for other replicas", () => {
   const fleet = new Fleet('lead');
   const leader = fleet.holder('lead');
   let borrowed = 0;
   while (leader.track(`borrowed-${borrowed}`, RATE, 0, true)) borrowed += 1;
   expect(borrowed).toBeGreaterThan(1000);
+  expect(fleet.request('lead').wants).toHaveLength(borrowed);
   for (let own = 0; own < SHARES_PER_SESSION_MAX; own += 1) {
     expect(leader.track(`own-${own}`, RATE, 0)).toBe(true);
     if (own % 8 === 0) fleet.request('lead');
   }
+});
+
+test('the leader keeps the counts that it tracks for other replicas, because they hold hits', () => {
+  const fleet = new Fleet('lead');
+  const leader = fleet.holder('lead');
+  leader.track('borrowed', COUNT, 0, true);
+  for (let own = 1; own < SHARES_PER_SESSION_MAX; own += 1) leader.track(`own-${own}`, RATE, 0);
+  expect(fleet.request('lead').wants).toHaveLength(SHARES_PER_SESSION_MAX);
 });

@@ -26,6 +26,19 @@ describe('a token bucket', () => {
     expect(bucket.computeWaitMs(0)).toBe(0);
   });
 
+  test('counts its tokens and its progress toward the next one in a wait', () => {
+    const bucket = new RateBucket(1000, { rate: 10, burst: 5 }, 0);
+    bucket.add(1, 130);
+    expect([1, 2, 4].map((hits) => bucket.computeWaitMs(hits))).toEqual([0, 0, 170]);
+  });
+
+  test('keeps nothing beyond its burst, not even a fraction of a token', () => {
+    const bucket = new RateBucket(1000, { rate: 10, burst: 5 }, 0);
+    expect([bucket.take(5, 550), bucket.take(1, 649)]).toEqual([true, false]);
+    bucket.add(9, 649);
+    expect([bucket.tokens, bucket.burst]).toEqual([5, 5]);
+  });
+
   test('never fills at rate 0, and ignores time that moves back', () => {
     const bucket = new RateBucket(1000, { rate: 0, burst: 5 }, 50);
     expect(bucket.take(1, 1e9)).toBe(false);

@@ -41,6 +41,17 @@ describe('ReportQueue', () => {
     expect(queue.isEmpty).toBe(true);
   });
 
+  test('adds up returned hits, and has a backlog once a whole report is waiting', () => {
+    const queue = new ReportQueue();
+    for (const returned of [2, 3]) queue.add({ ...item('r', 0), returned });
+    for (let index = 2; index < REPORT_ITEMS_MAX; index += 1) queue.add(item(`r${index}`, 1));
+    expect([queue.isEmpty, queue.hasBacklog]).toEqual([false, false]);
+    queue.add(item('last', 1));
+    expect(queue.hasBacklog).toBe(true);
+    expect(queue.next()?.items[0]).toMatchObject({ returned: 5 });
+    expect(queue.isFullyReported('r')).toBe(false);
+  });
+
   test('caps the items per report and drops the oldest when full', () => {
     const queue = new ReportQueue();
     const max = 2 * SHARES_PER_SESSION_MAX;

@@ -280,6 +280,81 @@ describe('a holder', () => {
     expect(fleet.receive('a', next)).toBe('accepted');
   });
 
+  test('accepts the responses to its last 8 requests, in order', () => {
+    const fleet = new Fleet('a');
+    const responses = Array.from({ length: 8 }, () => fleet.respond(fleet.request('a')));
+    const outcomes = responses.map((response) => fleet.receive('a', response));
+    expect(new Set(outcomes)).toEqual(new Set(['accepted']));
+  });
+
+  test('accepts a later term with an earlier generation', () => {
+    const fleet = new Fleet('a');
+    const response = fleet.respond(fleet.request('a'));
+    expect(fleet.receive('a', { ...response, version: { term: 2, generation: 0 } })).toBe(
+      'accepted',
+    );
+  });
+
+  test('starts over once a ledger has lacked its reports for longer than any lease', () => {
+    const fleet = createCountFleet();
+    fleet.advance(3000, () => fleet.spend('a', 'c', 1));
+    fleet.renew('a');
+    const outcomes = [11_099, 2].map((ms) => {
+      fleet.now += ms;
+      const response = fleet.respond(fleet.request('a')) as GrantedLease;
+      return fleet.receive('a', { ...response, sequence: 0 });
+    });
+    expect(outcomes).toEqual(['stale', 'session-lost']);
+    expect(fleet.request('a')).toMatchObject({
+      session: 0,
+      incarnation: 2,
+      seen: { term: 0, generation: 0 },
+    });
+  });
+
+  test('drops its lease, its usage and its open requests with its session', () => {
+    const fleet = createCountFleet();
+    fleet.advance(3000, () => fleet.spend('a', 'c', 1));
+    const rejected = fleet.request('a');
+    const late = fleet.respond(fleet.request('a'));
+    fleet.apply([{ kind: 'expire-session', ts: 0, session: fleet.holder('a').session }]);
+    expect(fleet.receive('a', fleet.respond(rejected))).toBe('session-lost');
+    expect([fleet.receive('a', late), fleet.spend('a', 'c', 1)]).toEqual(['stale', EXPIRED]);
+    expect(fleet.request('a').report).toBeNull();
+  });
+
+  test('has no spendable share of an unknown counter, or once it is leaving', () => {
+    const fleet = createFleet('r', RATE, 'a');
+    fleet.renew('a');
+    expect(fleet.findSpendableShare('a', 'unknown')).toBeNull();
+    fleet.holder('a').leave();
+    expect(fleet.findSpendableShare('a', 'r')).toBeNull();
+  });
+
+  test('that leaves with a backlog sends the next report as soon as the last one is applied', () => {
+    const fleet = new Fleet('a');
+    for (let index = 0; index < 3 * REPORT_ITEMS_MAX; index++) {
+      fleet.track(`c${index}`, COUNT, 'a');
+      fleet.spend('a', `c${index}`, 1);
+    }
+    fleet.renew('a');
+    const holder = fleet.holder('a');
+    holder.leave();
+    fleet.receive('a', fleet.grantor.respond(fleet.request('a'), fleet.moment, Infinity));
+    expect(holder.nextRequestAt).toBe(QUOTA_DEFAULTS.urgentMs);
+    fleet.renew('a');
+    expect(holder.nextRequestAt).toBeLessThanOrEqual(fleet.now);
+  });
+
+  test('sends its first request at once, and reports no drops in a full request', () => {
+    const holder = new Holder(QUOTA_DEFAULTS, 'x', 1);
+    expect([holder.nextRequestAt <= 0, holder.needsEarlyRequest]).toEqual([true, false]);
+    expect(holder.request(0, 0, 1)).toMatchObject({
+      seen: { term: 0, generation: 0 },
+      dropped: [],
+    });
+  });
+
   test('keeps its session when a rejection refers to another session', () => {
     const fleet = new Fleet('a');
     const holder = new Holder(QUOTA_DEFAULTS, 'b', 1);

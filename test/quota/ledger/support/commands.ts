@@ -23,6 +23,8 @@ export interface RawCommand {
   readonly a: number;
   readonly b: number;
   readonly pause: number;
+  /** If not null, the command comes this long before the next second instead of after `pause`. */
+  readonly beforeEdge: number | null;
   /** Nonzero values select a wrong session, generation or sequence. */
   readonly wrong: number;
 }
@@ -34,6 +36,7 @@ export const rawCommand: fc.Arbitrary<RawCommand> = fc.record({
   a: fc.nat({ max: 60 }),
   b: fc.nat({ max: 20 }),
   pause: fc.oneof(fc.nat({ max: 50 }), fc.nat({ max: 2000 }), fc.constant(-500)),
+  beforeEdge: fc.constantFrom(null, null, null, null, null, null, 0, 1),
   wrong: fc.oneof(
     { weight: 9, arbitrary: fc.constant(0) },
     { weight: 1, arbitrary: fc.nat({ max: 3 }) },
@@ -43,6 +46,10 @@ export const rawCommand: fc.Arbitrary<RawCommand> = fc.record({
 export function createQuota(resource: number, limit: number, burst: number): Quota {
   const [kind, unit] = KINDS_AND_UNITS[resource]!;
   return kind === 'count' ? { kind, limit, unit } : { kind, limit, unit, burst: burst + 1 };
+}
+
+export function advanceTime(ts: number, { pause, beforeEdge }: RawCommand): number {
+  return beforeEdge === null ? ts + pause : ts - (ts % 1000) + 1000 - beforeEdge;
 }
 
 export function resolveCommand(raw: RawCommand, ledger: Ledger, ts: number): Command {

@@ -11,26 +11,41 @@ import type {
   LeaseRejection,
   LeaseRequest,
 } from '../../../../src/quota/ledger/message.ts';
-import { QUOTA_DEFAULTS } from '../../../../src/quota/ledger/options.ts';
+import { QUOTA_DEFAULTS, type QuotaOptions } from '../../../../src/quota/ledger/options.ts';
+import type { NamedQuotas } from '../../../../src/quota/ledger/ownership/ownership.ts';
 import type { SpendResult } from '../../../../src/quota/ledger/spend-result.ts';
 
 const EPOCH = 1_700_000_040_000;
 
+/** The name of the leader's holder, with any options that differ from the defaults. */
+export type FleetLeader = string | ({ readonly name: string } & Partial<QuotaOptions>);
+
 export class Fleet {
+  readonly options: QuotaOptions;
   readonly ledger = new Ledger();
   /** Offset of all wall clocks. */
   aheadMs = 0;
-  now = 0;
+  #now = 0;
+  /** The counters that the leader's limits files name. */
+  named: NamedQuotas = new Map();
   term = 1;
   grantor: Grantor;
   readonly holders = new Map<string, Holder>();
   /** Every applied command with its outcome, oldest first. */
   readonly outcomes: { readonly command: Command; readonly outcome: CommandOutcome }[] = [];
 
-  /** `ownInstance` names the leader's holder. */
-  constructor(ownInstance: string, ...others: string[]) {
+  constructor(leader: FleetLeader, ...others: string[]) {
+    const { name: ownInstance, ...options } =
+      typeof leader === 'string' ? { name: leader } : leader;
+    this.options = { ...QUOTA_DEFAULTS, ...options };
     this.grantor = this.lead(ownInstance);
     for (const name of [ownInstance, ...others]) this.join(name);
+  }
+  get now(): number {
+    return this.#now;
+  }
+  set now(now: number) {
+    this.#now = now;
   }
   get moment(): LeaderMoment {
     const wall = EPOCH + this.now + this.aheadMs;
@@ -38,16 +53,22 @@ export class Fleet {
   }
   lead(ownInstance: string): Grantor {
     const { now: electedAt, term, moment: since } = this;
-    this.grantor = new Grantor(QUOTA_DEFAULTS, this.ledger, {
+    this.grantor = new Grantor(this.options, this.ledger, {
       term,
       electedAt,
       since,
       ownInstance,
+      getNamedQuotas: () => this.named,
     });
     return this.grantor;
   }
+  /** Starts the next term. */
+  elect(ownInstance: string): void {
+    this.term += 1;
+    this.lead(ownInstance);
+  }
   join(name: string, incarnation = 1): Holder {
-    const holder = new Holder(QUOTA_DEFAULTS, name, incarnation);
+    const holder = new Holder(this.options, name, incarnation);
     this.holders.set(name, holder);
     this.renew(name);
     return holder;
