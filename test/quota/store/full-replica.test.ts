@@ -54,9 +54,7 @@ async function send(
 }
 
 describe('a full replica', () => {
-  test('enforces the limit of a new counter in the store, and proposes nothing for it', {
-    tags: 'slow',
-  }, async () => {
+  test('enforces the limit of a new counter in the store, and proposes nothing for it', async () => {
     const fleet = new LeasedFleet('old');
     const old = fleet.replica('old');
     fillLeader(fleet);
@@ -98,9 +96,7 @@ describe('a full replica', () => {
     expect(await send(fleet, replicas, charge, 5)).toBe(20);
   });
 
-  test('serves a counter that was exhausted when the replica still had room', {
-    tags: 'slow',
-  }, async () => {
+  test('serves a counter that was exhausted when the replica still had room', async () => {
     const fleet = new LeasedFleet('old', 'young');
     const old = fleet.replica('old');
     fleet.track(TENANT.key, toLeasedQuota(LIMIT, Unit.MINUTE), 'young');

@@ -5,7 +5,7 @@ import type { Charge } from '../../../src/limiter/counter-store.ts';
 import { group, type TestCharge } from '../../contract/charges.ts';
 import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
-import { LeasedFleet, type LeasedReplica } from './leased-fleet.ts';
+import { DECIDE_MS, LeasedFleet, type LeasedReplica, nextTurn } from './leased-fleet.ts';
 
 const NAMES = ['lead', 'a', 'b', 'c'] as const;
 const COUNT = { key: 'count', unit: Unit.MINUTE, limit: 50 } as const;
@@ -21,7 +21,14 @@ type Step =
     }
   | { readonly kind: 'refund'; readonly index: number; readonly hits: number }
   | { readonly kind: 'partition'; readonly index: number }
-  | { readonly kind: 'advance'; readonly ms: number };
+  | { readonly kind: 'advance'; readonly ms: number }
+  /** The leader grants the hits, but only after the charge has timed out. */
+  | { readonly kind: 'late grant'; readonly index: number; readonly hits: number }
+  /** Moves to this long before the window ends, without a lease request on the way. */
+  | { readonly kind: 'window end'; readonly ms: number }
+  | { readonly kind: 'election'; readonly index: number }
+  /** Every replica charges the count until it is rejected, so that a hit from elsewhere exceeds the limit. */
+  | { readonly kind: 'exhaustion' };
 
 const arbitraryStep: fc.Arbitrary<Step> = fc.oneof(
   {
@@ -49,15 +56,34 @@ const arbitraryStep: fc.Arbitrary<Step> = fc.oneof(
     weight: 6,
     arbitrary: fc.record({
       kind: fc.constant('advance' as const),
-      ms: fc.constantFrom(50, 100, 500, 3000, 20_000),
+      ms: fc.constantFrom(50, 100, 500, 3000, 12_000),
     }),
   },
+  {
+    weight: 2,
+    arbitrary: fc.record({
+      kind: fc.constant('late grant' as const),
+      index: fc.nat(3),
+      hits: fc.constantFrom(2, 7),
+    }),
+  },
+  {
+    weight: 2,
+    arbitrary: fc.record({
+      kind: fc.constant('window end' as const),
+      ms: fc.constantFrom(0, 1, 100, 2000),
+    }),
+  },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant('election' as const), index: fc.nat(3) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant('exhaustion' as const) }) },
 );
 
 /** Checks the allowed hits against the limits, in true time. */
 class LimitChecker {
   readonly #fleet: LeasedFleet;
   readonly #byWindow = new Map<number, number>();
+  /** Hits that no client got. The leader's own replica cannot tell them from its clients' hits, so it may refund them. */
+  readonly #lateByWindow = new Map<number, number>();
   #level = 0;
   #updatedAt = 0;
   admitted = 0;
@@ -67,13 +93,21 @@ class LimitChecker {
   }
 
   count(hits: number): void {
-    const { wall } = this.#fleet.moment;
-    const window = wall - (wall % 60_000);
+    const window = this.#window;
     const sum = (this.#byWindow.get(window) ?? 0) + hits;
     this.#byWindow.set(window, sum);
     this.admitted += hits;
     expect(sum, 'hits in the window').toBeLessThanOrEqual(COUNT.limit);
-    expect(sum, 'net of refunds').toBeGreaterThanOrEqual(0);
+    const late = this.#lateByWindow.get(window) ?? 0;
+    expect(sum + late, 'net of refunds').toBeGreaterThanOrEqual(0);
+  }
+
+  countLate(hits: number): void {
+    this.#lateByWindow.set(this.#window, (this.#lateByWindow.get(this.#window) ?? 0) + hits);
+  }
+
+  get #window(): number {
+    return Math.floor(this.#fleet.moment.wall / 60_000);
   }
 
   rate(hits: number): void {
@@ -93,28 +127,25 @@ async function chargeAndWait(
   spec: TestCharge,
   onAdmitted: (hits: number) => void,
 ): Promise<void> {
-  const state = { isSettled: false };
-  const onComplete = (): void => {
-    state.isSettled = true;
-    const { before, after, limit } = request.charges[0] as Charge;
-    if (after <= limit.capacity) onAdmitted(after - before);
-  };
+  const results: Charge[] = [];
   const request = group({ ...spec, isLeased: true, failureMode: 'closed' });
-  replica.store.charge([request], { onComplete });
-  for (let turn = 0; !state.isSettled; turn += 1) {
-    await new Promise(setImmediate);
-    if (!state.isSettled && turn % 3 === 2) fleet.advance(50);
-  }
+  replica.store.charge([request], { onComplete: () => results.push(...request.charges) });
+  if (results.length === 0) await nextTurn();
+  const { now } = fleet;
+  if (results.length === 0) fleet.now += DECIDE_MS;
+  if (results.length !== 1) throw new Error(`a charge at ${now} had ${results.length} results`);
+  const { before, after, limit } = results[0] as Charge;
+  if (after <= limit.capacity) onAdmitted(after - before);
 }
 
 describe('replicas that share limits', () => {
   testRounds(
-    'never exceed a limit under any mix of charges, refunds and partitions',
-    { short: 8, long: 150 },
+    'never exceed a limit under any mix of charges, refunds, partitions, late grants and elections',
+    { short: 8, long: 100 },
     async (numRuns) => {
       await fc.assert(
         fc.asyncProperty(
-          fc.array(arbitraryStep, { minLength: 20, maxLength: 120 }),
+          fc.array(arbitraryStep, { minLength: 40, maxLength: 120 }),
           async (steps) => {
             const fleet = new LeasedFleet(...NAMES);
             const checker = new LimitChecker(fleet);
@@ -141,10 +172,40 @@ describe('replicas that share limits', () => {
   });
 });
 
-async function runStep(
-  step: Step,
-  context: { fleet: LeasedFleet; checker: LimitChecker; replicas: readonly LeasedReplica[] },
+interface Context {
+  readonly fleet: LeasedFleet;
+  readonly checker: LimitChecker;
+  readonly replicas: readonly LeasedReplica[];
+}
+
+async function grantLate(
+  { index, hits }: { readonly index: number; readonly hits: number },
+  { fleet, checker, replicas }: Context,
 ): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  fleet.decideOverride = async () => {
+    const decision = fleet.spendAtLeader(fleet.queries.at(-1)!);
+    checker.countLate(decision.admitted);
+    await promise;
+    return decision;
+  };
+  const replica = replicas[index] as LeasedReplica;
+  await chargeAndWait(fleet, replica, { ...COUNT, hits }, (applied) => checker.count(applied));
+  fleet.decideOverride = null;
+  resolve();
+  await nextTurn();
+}
+
+async function exhaust({ fleet, checker, replicas }: Context): Promise<void> {
+  for (const replica of replicas) {
+    for (let before = -1; before !== checker.admitted; ) {
+      before = checker.admitted;
+      await chargeAndWait(fleet, replica, COUNT, (hits) => checker.count(hits));
+    }
+  }
+}
+
+async function runStep(step: Step, context: Context): Promise<void> {
   const { fleet, checker, replicas } = context;
   switch (step.kind) {
     case 'advance':
@@ -155,6 +216,17 @@ async function runStep(
       if (!fleet.cutOff.delete(name) && name !== fleet.own) fleet.cutOff.add(name);
       return;
     }
+    case 'window end':
+      fleet.now += (120_000 - step.ms - (fleet.moment.wall % 60_000)) % 60_000;
+      return;
+    case 'election':
+      fleet.cutOff.delete(NAMES[step.index] as string);
+      fleet.elect(NAMES[step.index] as string);
+      return;
+    case 'late grant':
+      return await grantLate(step, context);
+    case 'exhaustion':
+      return await exhaust(context);
     case 'refund': {
       const refund = { ...COUNT, hits: step.hits, isRefund: true };
       const replica = replicas[step.index] as LeasedReplica;

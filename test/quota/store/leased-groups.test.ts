@@ -10,10 +10,11 @@ import {
   type CounterStore,
 } from '../../../src/limiter/counter-store.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
-import { buildGroup, charge, type TestCharge } from '../../contract/charges.ts';
+import { buildGroup, charge, readings, type TestCharge } from '../../contract/charges.ts';
 import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
-import { createLessee, LeasedFleet, type LeasedReplica } from './leased-fleet.ts';
+import { createLessee, LeasedFleet, type LeasedReplica, nextTurn } from './leased-fleet.ts';
+import { type Key, LIMITS, SingleStoreModel } from './single-store-model.ts';
 
 const { ALL, STOP_WHEN_OVER, ALL_OR_NOTHING } = ChargePolicy;
 const unit = Unit.HOUR;
@@ -92,17 +93,21 @@ describe('a group with an unleased charge over its limit', () => {
     expect(result.charges[0]?.after).toBe(leasedCount);
   });
 
-  test('refunds nothing into a window that began in the meantime', { tags: 'slow' }, async () => {
+  test('refunds nothing into a window that began in the meantime', async () => {
     const {
       fleet,
       replica: { memory },
     } = createWithFullShares({ a: 5 });
     const inner = new DeferredStore(memory);
     const replica = fleet.replica('lead', { inner });
+    // An idle replica would discard the share, and with it any wrong refund.
+    fleet.now = 3_599_000 - (fleet.moment.wall % 3_600_000);
+    fleet.spend('lead', 'a', 3);
+    fleet.renew('lead');
     const charges = [leased('a', 5, { hits: 3 }), plain('x', 0)];
     const pending = decide(replica, buildGroup(charges, { policy: ALL_OR_NOTHING }));
-    const { wall } = fleet.moment;
-    fleet.advance(3_600_000 - (wall % 3_600_000) + 100);
+    expect(replica.store.counts.results.share).toBe(1);
+    fleet.advance(1100);
     await decide(replica, buildGroup([leased('a', 5, { hits: 2 })]));
     fleet.renew('lead');
     inner.release();
@@ -111,12 +116,95 @@ describe('a group with an unleased charge over its limit', () => {
   });
 });
 
+describe('a group with a lockout in the store', () => {
+  const guarded = (hits = 1): Charge => plain('x', 5, { hits, lockoutMs: 60_000 });
+
+  /** Records the hits that reach the counter with the lockout, even if they are rolled back later. */
+  function createObserved() {
+    const { fleet, replica: unobserved } = createWithFullShares({ a: 5 });
+    const inner = new DeferredStore(unobserved.memory);
+    inner.release();
+    return { inner, replica: fleet.replica('lead', { inner }) };
+  }
+
+  test.each([
+    ['charges the store if the share allows the request', 5, [false, false], [1]],
+    ['never charges the store if the share rejects the request', 6, [false, true], [0]],
+  ])('%s', async (_, hits, verdicts, stored) => {
+    const { inner, replica } = createObserved();
+    const charges = [guarded(), leased('a', 5, { hits })];
+    const result = await decide(replica, buildGroup(charges, { policy: ALL_OR_NOTHING }));
+    expect(result.charges.map(isOver)).toEqual(verdicts);
+    expect(inner.received.map((received) => received.hits)).toEqual(stored);
+  });
+
+  test('is decided without the store if the lockout is leased too', async () => {
+    const { inner, replica } = createObserved();
+    const charges = [leased('a', 5, { lockoutMs: 60_000 })];
+    await decide(replica, buildGroup(charges, { policy: ALL_OR_NOTHING, requestId: 'r' }));
+    expect(inner.calls).toEqual([]);
+  });
+
+  test('refunds the share if the store rejects the request', async () => {
+    const { replica } = createObserved();
+    const charges = [leased('a', 5), guarded(6)];
+    await decide(replica, buildGroup(charges, { policy: ALL_OR_NOTHING }));
+    expect(await peek(replica, leased('a', 5))).toBe(0);
+  });
+
+  test("reaches the store after the call's payments", async () => {
+    const { inner, replica } = createObserved();
+    await replica.charge(
+      buildGroup([leased('a', 5), guarded()], { policy: ALL_OR_NOTHING }),
+      buildGroup([plain('paid', 5, { isPayment: true })]),
+    );
+    expect(inner.received.map(({ key }) => key)).toEqual(['paid', 'x']);
+  });
+});
+
+test('every group of a call is decided by its own counters', async () => {
+  const { replica } = createWithFullShares({ a: 5 });
+  const groups = [[plain('x', 5)], [leased('a', 5, { hits: 2 })], [], [leased('a', 5)]];
+  const result = await replica.charge(...groups.map((charges) => buildGroup(charges)));
+  expect(readings(result)).toEqual([['0>1'], ['0>2'], [], ['2>3']]);
+  expect(replica.store.counts.results).toMatchObject({ share: 2, untracked: 0 });
+  expect(replica.memory.keyCount).toBe(1);
+});
+
+test('a group without leased charges reaches the store as it is, so that the store can mark it', async () => {
+  const { replica } = createWithFullShares({ a: 5 });
+  const send = () =>
+    replica.charge(buildGroup([leased('a', 5)]), buildGroup([plain('x', 5)], { requestId: 'r' }));
+  await send();
+  expect((await send())[1]?.isRepeat).toBe(true);
+});
+
+test('refunds a share that arrived while the charge was waiting', async () => {
+  const { fleet, b } = createLessee();
+  fleet.awaitsGrants = true;
+  const charges = [leased('a', 5, { hits: 2 }), plain('x', 0)];
+  const pending = decide(b, buildGroup(charges, { policy: ALL_OR_NOTHING }));
+  await nextTurn();
+  fleet.renew('b');
+  await pending;
+  expect(await peek(b, leased('a', 5))).toBe(0);
+});
+
+test("refunds a rate's tokens if another limit rejects the request", async () => {
+  const { replica } = createWithFullShares({});
+  const rate = (hits: number): Charge => leased('r', 100, { hits, unit: Unit.SECOND });
+  await decide(replica, buildGroup([rate(1)]));
+  await decide(replica, buildGroup([rate(4), plain('x', 0)], { policy: ALL_OR_NOTHING }));
+  expect((await decide(replica, buildGroup([rate(0)]))).charges[0]?.left).toBe(9);
+});
+
 test('applies a refund even if the group is rejected', async () => {
   const { replica } = createWithFullShares({ a: 5, b: 5 });
   await decide(replica, buildGroup([leased('a', 5, { hits: 5 }), leased('b', 5, { hits: 4 })]));
   const charges = [leased('a', 5), leased('b', 5, { hits: 3, isRefund: true })];
   const result = await decide(replica, buildGroup(charges, { policy: ALL_OR_NOTHING }));
   expect(result.charges.map(isOver)).toEqual([true, false]);
+  expect(result.charges[1]).toMatchObject({ before: 4, after: 1, appliedHits: -3 });
   expect(await peek(replica, leased('b', 5))).toBe(1);
 });
 
@@ -235,6 +323,48 @@ describe('a request with an ID', () => {
     expect(fleet.queries).toHaveLength(1);
   });
 
+  test('is charged when it is retried after another limit has stopped rejecting it', async () => {
+    const { replica } = createWithFullShares({ a: 5 });
+    const send = (limit: number) =>
+      decide(
+        replica,
+        buildGroup([leased('a', 5), plain(`x${limit}`, limit)], {
+          requestId: 'r',
+          policy: ALL_OR_NOTHING,
+        }),
+      );
+    await send(0);
+    await send(1);
+    expect(await peek(replica, leased('a', 5))).toBe(1);
+  });
+
+  test('is decided again if a failure mode decided one of its charges', async () => {
+    const { fleet, replica } = createWithFullShares({ a: 5 });
+    const both = () =>
+      buildGroup([leased('a', 5), leased('z', 5, { failureMode: 'closed' })], { requestId: 'r' });
+    fleet.decideOverride = async () => null;
+    expect((await decide(replica, both())).charges.map(isOver)).toEqual([false, true]);
+    fleet.renew('lead');
+    expect((await decide(replica, both())).charges.map(isOver)).toEqual([false, false]);
+  });
+
+  test('is never charged by its duplicates while the original is waiting', async () => {
+    const { fleet, b } = createLessee();
+    const respond = fleet.delayDecision({ result: SpendResult.SPENT, admitted: 1 });
+    const first = decide(b, once());
+    for (let retry = 0; retry < 2; retry++) await decide(b, once());
+    expect(b.store.waitingCount).toBe(1);
+    respond();
+    await first;
+  });
+
+  test("reports no bucket's tokens on a retry, because they are those of another time", async () => {
+    const { replica } = createWithFullShares({});
+    const send = () =>
+      decide(replica, buildGroup([leased('r', 100, { unit: Unit.SECOND })], { requestId: 'r' }));
+    expect([(await send()).charges[0]?.left, (await send()).charges[0]?.left]).toEqual([9, -1]);
+  });
+
   test('is decided again if a failure mode decided the original', async () => {
     const { fleet, b } = createLessee();
     fleet.decideOverride = async () => null;
@@ -249,16 +379,21 @@ describe('a request with an ID', () => {
 class DeferredStore implements CounterStore {
   readonly name = 'deferred';
   readonly isHealthy = true;
+  readonly calls: (readonly ChargeGroup[])[] = [];
   readonly #inner: MemoryCounterStore;
   #held: (() => void)[] | null = [];
 
   constructor(inner: MemoryCounterStore) {
     this.#inner = inner;
   }
+  get received(): Charge[] {
+    return this.calls.flat().flatMap(({ charges }) => charges);
+  }
   async start(): Promise<void> {}
   async close(): Promise<void> {}
   onHealth(): void {}
   charge(...call: Parameters<CounterStore['charge']>): void {
+    this.calls.push(call[0]);
     if (this.#held === null) this.#inner.charge(...call);
     else this.#held.push(() => this.#inner.charge(...call));
   }
@@ -266,61 +401,6 @@ class DeferredStore implements CounterStore {
     const held = this.#held ?? [];
     this.#held = null;
     for (const pass of held) pass();
-  }
-}
-
-const LIMITS = { p: 6, q: 3, x: 5, y: 2 } as const;
-type Key = keyof typeof LIMITS;
-type Counts = Record<Key, number>;
-
-/** A reference model: a single store that charges leased limits with all hits or none. */
-class SingleStoreModel {
-  counts: Counts = { p: 0, q: 0, x: 0, y: 0 };
-
-  /**
-   * Returns whether the group is rejected. A rejected dependent group applies only its refunds and, under
-   * STOP_WHEN_OVER, its unleased charges that exceed a binding limit.
-   */
-  decide(charges: readonly Charge[], policy: ChargePolicy): boolean {
-    const isDependent =
-      policy === ALL_OR_NOTHING || (policy === STOP_WHEN_OVER && charges.length > 1);
-    const before = { ...this.counts };
-    const over = new Set(charges.filter((item) => this.#isOver(item, before, policy)));
-    const all = { ...this.counts };
-    this.counts = before;
-    const binding = [...over].filter((item) => item.isBinding);
-    if (!isDependent || binding.length === 0) {
-      this.counts = all;
-      return over.size > 0;
-    }
-    for (const item of charges) {
-      const isApplied =
-        item.isRefund ||
-        (policy === STOP_WHEN_OVER && !item.limit.isLeased && binding.includes(item));
-      if (isApplied) this.#apply(item);
-    }
-    return true;
-  }
-
-  /** Also applies the charge as if it were alone. */
-  #isOver(item: Charge, before: Counts, policy: ChargePolicy): boolean {
-    const key = item.key as Key;
-    const found = this.counts[key];
-    if (item.isRefund) this.#apply(item);
-    else if (item.limit.isLeased) {
-      if (item.hits === 0 || found + item.hits <= item.limit.capacity) this.#apply(item);
-      else return true;
-    } else {
-      this.#apply(item);
-      const base = policy === STOP_WHEN_OVER ? before[key] + item.hits : this.counts[key];
-      return base > item.limit.capacity;
-    }
-    return false;
-  }
-
-  #apply({ key, hits, isRefund }: Charge): void {
-    const item = key as Key;
-    this.counts[item] = Math.max(0, this.counts[item] + (isRefund ? -hits : hits));
   }
 }
 

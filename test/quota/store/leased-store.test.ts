@@ -45,6 +45,67 @@ describe('a count', () => {
     expect(isOver(await chargeOne(b, request))).toBe(false);
   });
 
+  test.each([
+    [9, false],
+    [10, true],
+  ])('of 10 with %i hits reported before its first share is exhausted: %s', async (hits, is) => {
+    const { b } = createLessee();
+    const payment = await chargeOne(b, perMinute({ limit: 10, hits, isPayment: true }));
+    expect([isOver(payment), payment.appliedHits]).toEqual([is, hits]);
+    const check = perMinute({ limit: 10, hits: 0, requiresQuota: true });
+    expect(await chargeOne(b, check)).toMatchObject({ after: is ? 11 : 0 });
+    expect(b.store.counts.results).toMatchObject(
+      is ? { over: 2, share: 0 } : { over: 0, share: 2 },
+    );
+  });
+
+  test('takes reported usage from its share at once, and counts the share as available', async () => {
+    const { fleet, b } = createLessee();
+    await chargeOne(b, perMinute({ hits: 100 }));
+    fleet.renew('b');
+    const own = fleet.findSpendableShare('b', 'a')?.left ?? 0;
+    await chargeOne(b, perMinute({ hits: 3, isPayment: true }));
+    expect([b.store.localHits.paid, fleet.findSpendableShare('b', 'a')?.left]).toEqual([
+      3,
+      own - 3,
+    ]);
+    const { after } = await chargeOne(b, perMinute({ hits: 0 }));
+    fleet.now += 10_000;
+    const pay = async (hits: number) =>
+      isOver(await chargeOne(b, perMinute({ hits, isPayment: true })));
+    expect([await pay(999 - after), await pay(1)]).toEqual([false, true]);
+    expect(b.store.localHits.paid).toBe(3);
+  });
+
+  test('is no longer exhausted by unpaid usage once its window has ended', async () => {
+    const { fleet, b } = createLessee();
+    await chargeOne(b, perMinute({ hits: 1000, isPayment: true }));
+    const check = perMinute({ hits: 0, requiresQuota: true });
+    fleet.now = 59_999;
+    expect(isOver(await chargeOne(b, check))).toBe(true);
+    fleet.now = 60_000;
+    expect(isOver(await chargeOne(b, check))).toBe(false);
+  });
+
+  test('is not exhausted while the leader may still hold hits', async () => {
+    const { fleet, b } = createLessee();
+    await chargeOne(fleet.replica('lead'), perMinute({ limit: 1, hits: 0 }));
+    fleet.spend('lead', 'a', 1);
+    fleet.renew('lead');
+    const check = perMinute({ limit: 1, hits: 0, requiresQuota: true });
+    await chargeOne(b, check);
+    expect(fleet.renew('b')).toMatchObject([{ free: 0, beyond: 'leader' }]);
+    expect(isOver(await chargeOne(b, check))).toBe(false);
+  });
+
+  test('counts a charge that waits for the leader as demand only once', async () => {
+    const [fleet, direct] = [new LeasedFleet('lead', 'b'), new LeasedFleet('lead', 'b')];
+    await chargeOne(fleet.replica('b'), perMinute({ hits: 7 }));
+    direct.track('a', { kind: 'count', limit: 1000, unit: Unit.MINUTE }, 'b');
+    direct.spend('b', 'a', 7);
+    expect(fleet.request('b').wants).toEqual(direct.request('b').wants);
+  });
+
   test('completes synchronously when the share covers the charge', async () => {
     const { fleet, b } = createLessee();
     await chargeOne(b, perMinute());
@@ -118,7 +179,7 @@ describe('a count', () => {
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10, hits: 4 })))).toBe(false);
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10 })))).toBe(true);
     const refund = perMinute({ limit: 10, hits: 3, isRefund: true });
-    expect(await chargeOne(lead, refund)).toMatchObject({ before: 10, after: 7 });
+    expect(await chargeOne(lead, refund)).toMatchObject({ before: 10, after: 7, resetMs: 59_900 });
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10, hits: 3 })))).toBe(false);
     expect(isOver(await chargeOne(lead, perMinute({ limit: 10 })))).toBe(true);
     expect(await chargeOne(lead, { ...refund, hits: 90 })).toMatchObject({ before: 10, after: 0 });
@@ -150,6 +211,32 @@ describe('a rate', () => {
     expect(isOver(await chargeOne(b, request))).toBe(false);
     await chargeOne(b, perSecond({ hits: 500, isPayment: true }));
     expect(isOver(await chargeOne(b, request))).toBe(true);
+  });
+
+  test('is not exhausted before its first share, and takes reported usage from its tokens', async () => {
+    const { lead } = createStandalone();
+    expect(isOver(await chargeOne(lead, perSecond({ hits: 0, requiresQuota: true })))).toBe(false);
+    await chargeOne(lead, perSecond());
+    expect(await chargeOne(lead, perSecond({ hits: 4, isPayment: true }))).toMatchObject({
+      left: 5,
+    });
+    expect(lead.store.localHits).toEqual({ paid: 0, lost: 0 });
+  });
+
+  test('reads as used up in a replica without tokens, and resets within a second', async () => {
+    const { fleet, b } = createLessee();
+    fleet.now = 300;
+    expect(await chargeOne(b, perSecond())).toMatchObject({
+      before: 99,
+      after: 100,
+      resetMs: 1000,
+    });
+    expect(await chargeOne(b, perSecond({ hits: 11 }))).toMatchObject({
+      after: 111,
+      resetMs: 1000,
+    });
+    expect(await chargeOne(b, perMinute({ hits: 1001 }))).toMatchObject({ resetMs: 59_700 });
+    expect(fleet.queries).toHaveLength(1);
   });
 
   test('allows a full burst when idle, reports the remainder, then rejects', async () => {

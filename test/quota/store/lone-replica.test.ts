@@ -4,10 +4,12 @@ import type { Charge } from '../../../src/limiter/counter-store.ts';
 import { group, type TestCharge } from '../../contract/charges.ts';
 import { isOver } from './leased-charges.ts';
 import { LoneReplica } from './lone-replica.ts';
+import { StoreTimers } from './store-timers.ts';
 
 let replica: LoneReplica;
 beforeEach(async () => {
   replica = await LoneReplica.start();
+  new StoreTimers().watch(replica.store);
 });
 afterEach(() => replica.stop());
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { LeasedCounterStore } from '../../../src/quota/store/leased-counter-store.ts';
-import { buildGroup, charge, group, readings } from '../../contract/charges.ts';
+import { buildGroup, charge, chargeSync, group, readings } from '../../contract/charges.ts';
 import { perMinute } from './leased-charges.ts';
 import { createStandalone, LeasedFleet } from './leased-fleet.ts';
 
@@ -30,9 +30,13 @@ describe('an unleased charge', () => {
 
   test('includes a leased limit in a local-only group', async () => {
     const { fleet, lead } = createStandalone();
+    await lead.charge(group(perMinute({ hits: 0 })));
     const localGroup = buildGroup([charge(perMinute())], { isForcedLocal: true });
+    fleet.spend('lead', 'a', 5);
+    fleet.renew('lead');
     expect(readings(await lead.charge(localGroup))).toEqual([['0>1']]);
     expect(fleet.queries).toHaveLength(0);
+    expect(lead.memory.keyCount).toBe(1);
   });
 
   test('is rejected by the inner store if it has no unit', async () => {
@@ -61,9 +65,19 @@ test("reports the inner store's name and health", async () => {
 
 test('has metrics before any limit is leased', () => {
   const store = new LeasedCounterStore(new MemoryCounterStore({ now: () => 0 }));
+  expect(store.counts.queries).toBe(0);
   expect([store.localHits, store.untrackedResources, store.waitingCount]).toEqual([
     { paid: 0, lost: 0 },
     0,
     0,
   ]);
+});
+
+test('passes charges to the inner store before any limit is leased, and closes that store', async () => {
+  const inner = new MemoryCounterStore({ now: () => 0 });
+  const store = new LeasedCounterStore(inner);
+  expect(chargeSync(store, { key: 'x' }).after).toBe(1);
+  expect(chargeSync(store, perMinute()).after).toBe(1);
+  await store.close();
+  expect(inner.keyCount).toBe(0);
 });

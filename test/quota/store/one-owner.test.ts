@@ -1,6 +1,5 @@
 /** The leader's choice between the ledger and Redis, as the clients see it. The simulation adds random faults. */
-// @module-tag slow
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import {
   PLACES_MAX,
   RESOURCES_MAX,
@@ -19,6 +18,7 @@ import {
 } from '../../simulation/tenants/check-tenants.ts';
 import { TenantFleet, type TenantFleetOptions } from '../../simulation/tenants/tenant-fleet.ts';
 import { Fleet } from '../ledger/support/fleet.ts';
+import { StoreTimers } from './store-timers.ts';
 
 const PLACES = 10;
 const HOUR_END_MS = 180_000;
@@ -26,7 +26,13 @@ const NEWCOMER = createRequest('newcomer', Unit.HOUR);
 
 async function startFleet(options: TenantFleetOptions = {}): Promise<TenantFleet> {
   const fleet = new TenantFleet({ placesMax: PLACES, ...options });
-  onTestFinished(() => fleet.close());
+  // The fleet runs no timers: a waiting charge notices its timeout at the next lease response.
+  new StoreTimers(() => fleet.now).watch({
+    close: () => fleet.close(),
+    get waitingCount() {
+      return fleet.replicas.reduce((sum, { store }) => sum + store.waitingCount, 0);
+    },
+  });
   await fleet.advance(1000);
   return fleet;
 }
@@ -54,7 +60,9 @@ async function expectLimit(
 }
 
 describe('while the ledger fills', () => {
-  test("a burst beyond a replica's places is counted once, and nothing fails closed", async () => {
+  test("a burst beyond a replica's places is counted once, and nothing fails closed", {
+    tags: 'slow',
+  }, async () => {
     const fleet = await startFleet({ placesMax: PLACES_MAX, replicas: 2 });
     const tenants = createTenants('tenant', SHARES_PER_SESSION_MAX + 100, Unit.HOUR);
     for (const tenant of tenants) fleet.send(tenant, fleet.replicas[0]);
@@ -165,7 +173,9 @@ test('the leader excludes nothing while a replica ignores rosters', async () => 
   await expectLimit(fleet, NEWCOMER, 'ledger');
 });
 
-test('a new leader evicts nothing before it knows that every replica is upgraded', async () => {
+test('a new leader evicts nothing before it knows that every replica is upgraded', {
+  tags: 'slow',
+}, async () => {
   const fleet = await startFleet({ placesMax: Infinity });
   await sendEach(fleet, [NEWCOMER, ...createTenants('junk', SHARES_PER_SESSION_MAX, Unit.HOUR)]);
   fleet.placesMax = PLACES_MAX;
@@ -179,6 +189,7 @@ test('a new leader evicts nothing before it knows that every replica is upgraded
 
 test.each([SHARES_PER_SESSION_MAX + 1, RESOURCES_MAX])(
   'an upgrade of a ledger with %i accounts keeps the counts of both stores',
+  { tags: 'slow' },
   async (size) => {
     const fleet = await startFleet({ placesMax: Infinity, named: NAMED });
     const [leased, stored, split] = createTenants('tenant', 3, Unit.HOUR) as [

@@ -17,6 +17,8 @@ test('a count reads as unused in a new window, even before a lease response desc
   }
   expect((await chargeHits())?.after).toBeGreaterThan(10);
   fleet.advance(60_000 - fleet.now - 100);
+  fleet.now = 60_000;
+  expect(await chargeHits(0)).toMatchObject({ after: 0 });
   fleet.now = 60_001;
   expect(await chargeHits()).toMatchObject({ before: 0, after: 1 });
   expect(await chargeHits(0)).toMatchObject({ after: 0 });

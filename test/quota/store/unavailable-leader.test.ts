@@ -50,6 +50,11 @@ describe('a limit that the leader reported as exhausted', () => {
     expect([isOver(next), next.degraded]).toEqual([false, 'lease']);
   });
 
+  test('rejects a request whose cost is reported later', async () => {
+    const { b } = await exhaustAndPartition(async (fleet) => fleet.advance(6000));
+    expect(isOver(await chargeOne(b, { ...open, hits: 0, requiresQuota: true }))).toBe(true);
+  });
+
   test('no longer counts as exhausted after the limit changes', async () => {
     const { b } = await exhaustAndPartition(async (fleet) => fleet.advance(6000));
     expect(isOver(await chargeOne(b, open))).toBe(true);

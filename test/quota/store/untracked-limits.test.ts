@@ -1,11 +1,12 @@
 /** New counters use the inner store while the ledger is full, and are leased once it has space. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { RESOURCES_MAX } from '../../../src/core/rules/leased/bounds.ts';
-import { toLeasedQuota } from '../../../src/core/rules/leased/quota.ts';
+import { type Quota, toLeasedQuota } from '../../../src/core/rules/leased/quota.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
 import { ChargePolicy } from '../../../src/limiter/counter-store.ts';
 import { HeldRoster } from '../../../src/quota/ledger/ownership/roster.ts';
 import { SpendResult } from '../../../src/quota/ledger/spend-result.ts';
+import type { LeasedShares } from '../../../src/quota/store/leased-shares.ts';
 import { UntrackedLimits } from '../../../src/quota/store/untracked-limits.ts';
 import { buildGroup, charge, group, type TestCharge } from '../../contract/charges.ts';
 import { isOver } from './leased-charges.ts';
@@ -113,6 +114,7 @@ describe('a new counter while the ledger is full', () => {
     expect(b.store.untrackedResources).toBe(0);
     fleet.decideOverride = null;
     expect(await chargeAndLocate()).toBe('lease');
+    expect(await chargeAndLocate({ ...LATE, limit: 999 })).toBe('lease');
   });
 
   test('stops being requested after a minute and is retried a minute later', async () => {
@@ -128,6 +130,7 @@ describe('a new counter while the ledger is full', () => {
     advance(2_600);
     fleet.decideOverride = null;
     expect(await chargeAndLocate()).toBe('lease');
+    expect(await chargeAndLocate({ ...LATE, limit: 999 })).toBe('lease');
     expect(b.store.untrackedResources).toBe(0);
   });
 
@@ -194,9 +197,19 @@ describe('a counter without a share', () => {
 
 describe('UntrackedLimits', () => {
   const quota = toLeasedQuota(1000, Unit.HOUR);
-  const createUntracked = (find: (key: string) => object | undefined, leasedUntil = Infinity) =>
+  const createUntracked = (
+    find: (key: string) => object | undefined,
+    leasedUntil = Infinity,
+    overrides: Partial<LeasedShares> = {},
+  ) =>
     new UntrackedLimits({
-      shares: { leasedUntil, find: find as never, track: () => false, roster: new HeldRoster() },
+      shares: {
+        leasedUntil,
+        find: find as never,
+        track: () => false,
+        roster: new HeldRoster(),
+        ...overrides,
+      },
       onMovedToStore: () => {},
     });
   const ungranted = { share: { kind: 'count', window: -1 } };
@@ -236,6 +249,88 @@ describe('UntrackedLimits', () => {
     expect(untracked.isCountedInStore('a', quota, 64_000)).toBe(true);
     expect(untracked.isCountedInStore('a', quota, 64_001)).toBe(true);
     expect(untracked.size).toBe(1);
+  });
+
+  test.each<[string, number[], number]>([
+    ['one late response', [4000], 0],
+    ['two responses, just too early', [1, 1999], 0],
+    ['two responses', [1, 2000], 1],
+    ['two responses 5 s apart', [1, 5001], 1],
+    ['two responses that are further apart', [1, 5002], 0],
+  ])('after %s without a grant, moves the counter or not', (_, times, size) => {
+    const untracked = createUntracked(() => ungranted, 10_000);
+    untracked.onResponse('accepted', 0);
+    for (const now of times) {
+      untracked.awaitGrant('a', 0);
+      untracked.onResponse('accepted', now);
+    }
+    expect(untracked.size).toBe(size);
+  });
+
+  test.each([
+    ['was granted', { share: { kind: 'count', window: 0 } }],
+    ['was dropped', undefined],
+  ])('does not move a counter that %s', (_, held) => {
+    const untracked = createUntracked(() => held);
+    untracked.awaitGrant('a', 0);
+    sendResponses(untracked, 0);
+    expect(untracked.size).toBe(0);
+  });
+
+  test('moves a counter once, and keeps it in the store while it is requested', () => {
+    const moved: string[] = [];
+    const untracked = new UntrackedLimits({
+      shares: {
+        leasedUntil: Infinity,
+        find: () => ungranted as never,
+        track: () => true,
+        roster: new HeldRoster(),
+      },
+      onMovedToStore: (key) => moved.push(key),
+    });
+    untracked.onResponse('accepted', 0);
+    untracked.awaitGrant('a', 0);
+    untracked.onResponse('accepted', 1000);
+    untracked.onResponse('refused', 1500);
+    untracked.onResponse('accepted', 2000);
+    expect(moved).toEqual(['a']);
+    sendResponses(untracked, 3000);
+    expect([moved, untracked.isCountedInStore('a', quota, 6000)]).toEqual([['a'], true]);
+  });
+
+  test('forgets its guesses once the leader chooses the owners', () => {
+    const roster = new HeldRoster();
+    const untracked = createUntracked(() => ungranted, Infinity, { roster });
+    untracked.awaitGrant('a', 0);
+    sendResponses(untracked, 0);
+    untracked.awaitGrant('b', 3000);
+    expect(untracked.size).toBe(1);
+    roster.apply({ id: 1, closed: [], entries: [] }, 0);
+    sendResponses(untracked, 4000);
+    expect(untracked.size).toBe(0);
+  });
+
+  test('asks for a share once a minute while the holder has no room', () => {
+    let tracked: object | undefined = ungranted;
+    const attempts: number[] = [];
+    const track = (_key: string, _quota: Quota, now: number): boolean => attempts.push(now) < 0;
+    const untracked = createUntracked(() => tracked, Infinity, { track });
+    untracked.awaitGrant('a', 0);
+    sendResponses(untracked, 0);
+    tracked = undefined;
+    untracked.onResponse('session-lost', 3500);
+    untracked.onResponse('accepted', 4000);
+    for (const now of [63_999, 64_000, 123_999, 124_000])
+      untracked.isCountedInStore('a', quota, now);
+    expect(attempts).toEqual([64_000, 124_000]);
+  });
+
+  test('counts the counters that were charged last, for a minute', () => {
+    const untracked = createUntracked(() => undefined);
+    for (let index = 0; index < RESOURCES_MAX; index++) untracked.recordCharge(`k${index}`, index);
+    for (const key of ['k5', 'k0', 'new']) untracked.recordCharge(key, 5000);
+    const counts = [5000, 60_002, 60_003, 65_000, 65_001].map((now) => untracked.countCharged(now));
+    expect(counts).toEqual([RESOURCES_MAX, RESOURCES_MAX, RESOURCES_MAX - 1, 3, 0]);
   });
 
   test('restarts the wait on a lost session or expired lease, and ignores rejections', () => {
