@@ -28,7 +28,10 @@ function listValueSets(page: string): ValueSet[] {
       const [, file] = /--values (\S+)/.exec(command) ?? [];
       // `--set-file` names the reader's own limits file.
       const settings = command.replaceAll("'", '').match(/--set(?!-file)\S* \S+/g) ?? [];
-      const flags = settings.flatMap((setting) => setting.split(' '));
+      // A new release has no setting to remove, and the schema rejects the attempt.
+      const flags = settings
+        .filter((setting) => !/ settings\.\w+=null$/.test(setting))
+        .flatMap((setting) => setting.split(' '));
       return [page, file === undefined ? {} : parse(read(file)), flags];
     },
   );
