@@ -54,7 +54,7 @@ async function describeRelease(run: RunInClone): Promise<string> {
   return [...files, ...settings].join(', ');
 }
 
-/** Returns what is in force after each step, or the step's error. */
+/** Returns what is active after each step, or the step's error. */
 export async function followHelmEdits(run: RunInClone): Promise<Record<string, string>> {
   const results: Record<string, string> = {};
   for (const [name, script] of Object.entries(STEPS))
