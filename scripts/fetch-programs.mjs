@@ -95,6 +95,7 @@ const WEIR_0_14 = '71e99af6edd9536ea45657b7a022a0431f674363';
 const WEIR_0_15 = 'b1665ab88ed1ab3b2f0681146116e286393d496f';
 const WEIR_0_16 = '7aaa68b65240b4f1777defb621929a6987e00d85';
 const WEIR_0_16_1 = '3677c8836487fee45d3c51fe4266c21d86f1aa1e';
+const WEIR_0_16_2 = '0c30bb61b9438ce1aff0ed8e0146ace3d428c2bf';
 
 /** `pin` identifies the required version of a program. When it changes, the program is fetched again. */
 const PROGRAMS = {
@@ -245,7 +246,8 @@ const PROGRAMS = {
   weir014: defineReleaseProgram('Weir 0.14.0', WEIR_0_14),
   weir015: defineReleaseProgram('Weir 0.15.0', WEIR_0_15),
   weir016: defineReleaseProgram('Weir 0.16.0', WEIR_0_16),
-  weir0161: defineReleaseProgram('Weir 0.16.1', WEIR_0_16_1, { isBundled: true }),
+  weir0161: defineReleaseProgram('Weir 0.16.1', WEIR_0_16_1),
+  weir0162: defineReleaseProgram('Weir 0.16.2', WEIR_0_16_2, { isBundled: true }),
   ghz: defineOptionalProgram('ghz', GHZ),
   grpcurl: defineOptionalProgram('grpcurl', GRPCURL),
 };
@@ -269,6 +271,7 @@ const OLDER_RELEASES = [
   'weir014',
   'weir015',
   'weir016',
+  'weir0161',
 ];
 const DEFAULT_PROGRAMS = Object.keys(PROGRAMS).filter(
   (program) => !OLDER_RELEASES.includes(program) && program !== 'promtool3',
@@ -278,7 +281,7 @@ const GROUPS = {
   quick: ['redis'],
   test: UNIT_PROGRAMS,
   seeds: [...UNIT_PROGRAMS, 'envoy', 'nutcracker'],
-  releases: ['redis', ...OLDER_RELEASES, 'weir0161'],
+  releases: ['redis', ...OLDER_RELEASES, 'weir0162'],
   system: DEFAULT_PROGRAMS,
   faults: [
     'redis',
@@ -287,17 +290,17 @@ const GROUPS = {
     'valkey',
     'toxiproxy',
     'flood',
-    'weir0161',
+    'weir0162',
     'envoy',
     'prometheus',
   ],
   shipped: ['redis', 'envoy', 'prometheus', 'alertmanager'],
-  gateway: ['redis', 'envoy', 'weir0161'],
+  gateway: ['redis', 'envoy', 'weir0162'],
   oldestEnvoy: ['redis', 'envoy136', 'chromium'],
   kubernetes: ['redis'],
   prometheus3: ['redis', 'prometheus', 'promtool3'],
   dashboards: ['redis', 'envoy', 'prometheus'],
-  bench: ['redis', 'envoy', 'flood', 'weir0161'],
+  bench: ['redis', 'envoy', 'flood', 'weir0162'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
   // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.

@@ -64,6 +64,7 @@ const NAMES = {
   weir015: 'Weir 0.15.0',
   weir016: 'Weir 0.16.0',
   weir0161: 'Weir 0.16.1',
+  weir0162: 'Weir 0.16.2',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -174,6 +175,7 @@ const RELEASES = {
   '0.15.0': 'weir015',
   '0.16.0': 'weir016',
   '0.16.1': 'weir0161',
+  '0.16.2': 'weir0162',
 } as const;
 export type Release = keyof typeof RELEASES;
 
