@@ -23,6 +23,8 @@ export interface RuleSource {
   readonly texts?: readonly LimitsText[];
   /** Why the newest limits were rejected. Null or absent if they are active. */
   readonly problem?: string | null;
+  /** The file that `problem` is about. */
+  readonly invalidFile?: string | null;
   /** The active rules, or null before the first valid load. A reload replaces the whole set. */
   readonly current: RuleSet | null;
   /** True if loading is complete even without rules, as when an xDS control plane has sent an empty configuration. */

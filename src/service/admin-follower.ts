@@ -67,7 +67,12 @@ export function createReplication(
   const { redis, snapshotDirectory: directory } = settings;
   if (redis === null)
     return {
-      replication: { health, traffic, openCustomerStore: async () => null },
+      replication: {
+        health,
+        traffic,
+        lacksRecords: () => false,
+        openCustomerStore: async () => null,
+      },
       customerFollower: [],
     };
   const proxy = getRedisProxy(redis);
@@ -110,8 +115,9 @@ export function createReplication(
     });
   });
   const openCustomerStore = async () => (proxy.splitsKeys ? null : (await startOnce()).feed.store);
+  const lacksRecords = (): boolean => !health.areRecordsKnown && !proxy.splitsKeys;
   return {
-    replication: { health, traffic, openCustomerStore },
+    replication: { health, traffic, lacksRecords, openCustomerStore },
     customerFollower: [{ listen, close }],
   };
 }
@@ -134,6 +140,7 @@ export function createReplicaFollower(settings: Settings, context: ReplicaContex
 export function deferUntilAdminSeen(
   settings: Settings,
   followers: Follower[],
+  health: ReplicationHealth,
   logger: Logger | null,
 ): SideListener[] {
   if (settings.server.admin !== null) return followers;
@@ -142,7 +149,7 @@ export function deferUntilAdminSeen(
   const paths =
     directory === '' ? [] : Object.values(SNAPSHOT_NAMES).map((name) => join(directory, name));
   if (paths.some((path) => existsSync(path))) return followers;
-  return [new AdminProbe(settings.redis, settings, followers, logger)];
+  return [new AdminProbe(settings.redis, settings, followers, { health, logger })];
 }
 
 /** Polls Redis for a sign that some replica has an admin port, and then starts the followers. */
@@ -150,6 +157,7 @@ class AdminProbe implements SideListener {
   readonly #redis: RedisSettings;
   readonly #settings: Settings;
   readonly #followers: readonly Follower[];
+  readonly #health: ReplicationHealth;
   readonly #logger: Logger | null;
   #shared: SharedRedis | null = null;
   #timer: NodeJS.Timeout | undefined;
@@ -163,11 +171,12 @@ class AdminProbe implements SideListener {
     redis: RedisSettings,
     settings: Settings,
     followers: readonly Follower[],
-    logger: Logger | null,
+    { health, logger }: { health: ReplicationHealth; logger: Logger | null },
   ) {
     this.#redis = redis;
     this.#settings = settings;
     this.#followers = followers;
+    this.#health = health;
     this.#logger = logger;
   }
 
@@ -219,6 +228,7 @@ class AdminProbe implements SideListener {
     const found = await Promise.all(probed.map((name) => hasKey(name).catch(toReply)));
     if (!this.#isClosed && !found.includes(true)) {
       this.#hasSeenNoAdmin ||= !found.includes(null);
+      this.#health.areRecordsKnown = this.#hasSeenNoAdmin || this.#wasDenied;
       const next = found.includes(null) ? -RECOVERY_PROBES : (number + 1) % FULL_PROBE_INTERVAL;
       this.#timer = setTimeout(() => void this.#probe(shared, next), PROBE_INTERVAL_MS).unref();
       return;

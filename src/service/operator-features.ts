@@ -27,6 +27,7 @@ import { createReplica, type ReplicaDependencies } from './replica.ts';
 import type { ReplicaContext } from './replica-sync.ts';
 import type { LoadedRules, Observability } from './rule-loading.ts';
 import type { SideListener } from './service.ts';
+import { createRolloutGate } from './startup/rollout-gate.ts';
 import type { CounterStores } from './stores/counter-stores.ts';
 
 export interface OperatorDependencies extends Observability, LoadedRules {
@@ -93,14 +94,21 @@ export function attachOperatorFeatures(
         onLift: () => rejectedClients.forgetLockouts(),
         pause: (ms) => pause(ms, undefined).then(() => !health.isDraining),
       });
+      const { replication, customerFollower } = createReplication(
+        settings,
+        { ...deps, overrides: overrideController },
+        deps.isWorker ? 'worker' : 'single',
+      );
       const replica = await createReplica(settings, {
         ...deps,
         ...path,
         overrides,
         sampler,
         traffic,
+        lacksRecords: replication.lacksRecords,
       });
-      const sideListeners = await createSideListeners(settings, deps.isWorker, {
+      const sideListeners = await createSideListeners(settings, deps.isWorker, customerFollower, {
+        replication,
         overrides: overrideController,
         memory: stores.memory,
         replica,
@@ -131,13 +139,14 @@ function createSamplerTask(sampler: DecisionSampler): SideListener {
 async function createSideListeners(
   settings: Settings,
   isWorker: boolean,
-  deps: Omit<ReplicaContext, 'replication'>,
+  customerFollower: SideListener[],
+  deps: ReplicaContext,
 ): Promise<SideListener[]> {
-  const role = isWorker ? 'worker' : 'single';
-  const { replication, customerFollower } = createReplication(settings, deps, role);
-  if (isWorker) return deferUntilAdminSeen(settings, customerFollower, null);
-  const context = { ...deps, replication };
+  const { health } = deps.replication;
+  if (isWorker) return deferUntilAdminSeen(settings, customerFollower, health, null);
+  const gate = createRolloutGate(settings, deps.rules, deps.replica);
+  const context = { ...deps, replica: gate.replica };
   const followers = [...customerFollower, ...createReplicaFollower(settings, context)];
-  const listeners = await createHttpListeners(settings, context);
-  return [...deferUntilAdminSeen(settings, followers, deps.logger), ...listeners];
+  const deferred = deferUntilAdminSeen(settings, followers, health, deps.logger);
+  return [...deferred, gate.task, ...(await createHttpListeners(settings, context))];
 }

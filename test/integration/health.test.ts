@@ -47,7 +47,11 @@ const NEEDS_RULES = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: 'true' };
 
 test.each<[string, ServiceOptions, string[]]>([
   ['valid limits', { files: { a: GOOD } }, HEALTHY],
-  ['one invalid and one valid domain', { files: { a: GOOD, b: 'domain: x\nfoo: 1\n' } }, HEALTHY],
+  [
+    'one invalid and one valid domain',
+    { files: { a: GOOD, b: 'domain: x\nfoo: 1\n' } },
+    HEALTHY.with(1, expect.stringMatching(/^500 the limits file \S+\/b is invalid/)),
+  ],
   ['an empty directory', {}, WITHOUT_FILES],
   ['an empty directory, when limits are required', { env: NEEDS_RULES }, REQUIRED_RULES_MISSING],
   ['a directory that does not exist', { env: { RUNTIME_APPDIRECTORY: 'none' } }, WITHOUT_RULES],

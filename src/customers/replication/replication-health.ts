@@ -43,6 +43,8 @@ export class ReplicationHealth {
    * because the replica cannot know whether there are any.
    */
   whyNoRecords = '';
+  /** True once this process has loaded the customer records, or has learned that it has none to apply. */
+  areRecordsKnown = false;
 
   /** What needs attention. */
   get messages(): string[] {

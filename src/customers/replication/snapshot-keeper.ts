@@ -55,6 +55,11 @@ export class SnapshotKeeper<Header extends object> {
     this.#file = new SnapshotFile(options.directory, SNAPSHOT_NAMES[kind]);
   }
 
+  /** True while the file is one that `load` could not read. */
+  get hasLoadFailed(): boolean {
+    return this.#hasLoadFailed;
+  }
+
   /** Calls `activate` only if the whole file is valid. Never rejects. */
   async load(
     visit: (text: string) => void,

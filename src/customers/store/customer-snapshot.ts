@@ -24,6 +24,8 @@ interface Header extends Pick<Copy, 'vector' | 'lost'> {
 export class CustomerSnapshot {
   readonly #keeper: SnapshotKeeper<Header>;
   readonly #replicator: Replicator;
+  /** Whether a valid file was loaded, even one without records. */
+  isLoaded = false;
 
   constructor(replicator: Replicator, options: SnapshotOptions) {
     this.#keeper = new SnapshotKeeper('customers', options);
@@ -34,26 +36,32 @@ export class CustomerSnapshot {
     const buckets: Bucket[] = [];
     return this.#keeper.load(
       (packed) => buckets.push(createBucket(packed)),
-      ({ vector, lost, intents = [] }) =>
-        this.#replicator.seed({ records: RecordSet.fromBuckets(buckets), vector, lost }, intents),
+      async ({ vector, lost, intents = [] }) => {
+        const records = RecordSet.fromBuckets(buckets);
+        await this.#replicator.seed({ records, vector, lost }, intents);
+        this.isLoaded = true;
+      },
     );
   }
 
-  offer(): void {
-    const snapshot = this.#capture();
+  offer(hasSynced: boolean): void {
+    const snapshot = this.#capture(hasSynced);
     if (snapshot !== null) this.#keeper.offer(snapshot);
   }
 
-  async flush(): Promise<void> {
-    const snapshot = this.#capture();
+  async flush(hasSynced: boolean): Promise<void> {
+    const snapshot = this.#capture(hasSynced);
     if (snapshot !== null) await this.#keeper.flush(snapshot);
   }
 
-  /** Returns null if this process has not seen a write yet. */
-  #capture(): Snapshot<Header> | null {
+  /**
+   * Until this process has seen a write, the file only tells a restarted process that Redis had no records. That is not
+   * worth replacing an unreadable file, which may belong to the deployment's real CACHE_KEY_PREFIX.
+   */
+  #capture(hasSynced: boolean): Snapshot<Header> | null {
     const { copy, intents } = this.#replicator;
     const { records, vector, lost } = copy;
-    if (Object.keys(vector).length === 0) return null;
+    if (Object.keys(vector).length === 0 && (!hasSynced || this.#keeper.hasLoadFailed)) return null;
     return {
       state: copy,
       header: { count: records.count, vector, lost, intents },

@@ -27,6 +27,7 @@ import { writeLog } from '../monitoring/log-output.ts';
 import { createMetricsTask, createTelemetry, openStatsdReporter } from '../monitoring/metrics.ts';
 import type { ReplicaContext } from '../replica-sync.ts';
 import type { SideListener } from '../service.ts';
+import { createRolloutGate } from '../startup/rollout-gate.ts';
 import { getRedisProxy } from '../stores/redis-proxy.ts';
 import { AcceptPort } from './accept-port.ts';
 import { WORKER_ROLE } from './protocol.ts';
@@ -122,7 +123,8 @@ async function createSideListeners(
   dependencies: Omit<ReplicaContext, 'replication'>,
 ): Promise<SideListener[]> {
   const { replication, customerFollower } = createReplication(settings, dependencies, 'supervisor');
-  const context = { ...dependencies, replication };
+  const gate = createRolloutGate(settings, dependencies.rules, dependencies.replica);
+  const context = { ...dependencies, replica: gate.replica, replication };
   // Workers read customer limits themselves. The supervisor needs them only for its admin API and the snapshot file.
   const needsCustomerLimits = settings.server.admin !== null || settings.snapshotDirectory !== '';
   const followers = [
@@ -131,7 +133,8 @@ async function createSideListeners(
   ];
   const listeners = await createHttpListeners(settings, context);
   const detection = await createProxyDetection(settings);
-  return [...detection, ...deferUntilAdminSeen(settings, followers, context.logger), ...listeners];
+  const deferred = deferUntilAdminSeen(settings, followers, replication.health, context.logger);
+  return [gate.task, ...detection, ...deferred, ...listeners];
 }
 
 /** Only the workers have counter stores, so the supervisor detects a Redis proxy with a connection of its own. */

@@ -80,6 +80,8 @@ export type WorkerReport =
       readonly connections: number;
       /** The worker's counter store does not respond to pings. */
       readonly isStoreUnresponsive?: true;
+      /** The worker has never loaded the customer records. */
+      readonly lacksRecords?: true;
     }
   /** The rules of this version are compiled. */
   | { readonly kind: 'ready'; readonly version: number }

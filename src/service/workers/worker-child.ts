@@ -61,6 +61,8 @@ export class WorkerChild implements RuleReceiver {
   whyUnhealthy: string | null = null;
   /** The worker's counter store does not respond to pings. */
   isStoreUnresponsive = false;
+  /** The worker has not reported that it has loaded the customer records. */
+  lacksRecords = true;
   /**
    * The number of open connections that the worker last reported. Infinity means that the worker ran out of file
    * descriptors. The pool then prefers other workers until the next report.
@@ -215,6 +217,7 @@ export class WorkerChild implements RuleReceiver {
       this.#isHealthy = report.isHealthy;
       this.whyUnhealthy = report.whyUnhealthy ?? null;
       this.isStoreUnresponsive = report.isStoreUnresponsive === true;
+      this.lacksRecords = report.lacksRecords === true;
       this.#connections = report.connections;
     } else if (report.kind === 'connection-ack') {
       this.#connections = report.connections;

@@ -25,7 +25,8 @@ export interface WorkerDependencies {
     snapshotMetrics(): Promise<RegistrySnapshot>;
   };
   readonly overrides: { put(set: OverrideSet): void };
-  readonly replica: ReplicaQueries & Pick<Replica, 'isStoreUnresponsive' | 'whyUnhealthy'>;
+  readonly replica: ReplicaQueries &
+    Pick<Replica, 'isStoreUnresponsive' | 'lacksRecords' | 'whyUnhealthy'>;
   /** The worker exits with code 1 if its shutdown takes longer than this. */
   readonly stopMsMax: DurationMs;
   readonly exit: (code: number) => void;
@@ -140,9 +141,10 @@ export class Worker {
   #sendHeartbeat(): void {
     const { link, health, listener, replica } = this.#deps;
     const { isHealthy } = health;
-    const storeState = replica.isStoreUnresponsive()
-      ? ({ isStoreUnresponsive: true } as const)
-      : {};
+    const storeState = {
+      ...(replica.isStoreUnresponsive() && { isStoreUnresponsive: true as const }),
+      ...(replica.lacksRecords() && { lacksRecords: true as const }),
+    };
     const { connectionCount: connections } = listener;
     const whyUnhealthy = replica.whyUnhealthy();
     const reason = whyUnhealthy === null ? {} : { whyUnhealthy };

@@ -17,7 +17,7 @@ export const LIMITS_ROWS = [
     }),
     choice('LIMITS_FAILURE_MODE', 'error', ['error', 'open', 'closed'], {
       origin: 'weir',
-      doc: 'Response for a domain whose files have never been valid: an error (Envoy decides), fail open, or fail closed.',
+      doc: 'Response for a domain whose files have never been valid: an error (Envoy decides), fail open, or fail closed. With `error`, a replica that starts with an invalid file is not ready. With `open`, a replica does not wait for the customer records either.',
     }),
     path('LIMITS_DIRECTORY', '', {
       origin: 'weir',

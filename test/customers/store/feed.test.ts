@@ -168,6 +168,14 @@ test('an invalid snapshot is set aside and reported until it is deleted, and lef
   expect(restarted.health.messages).toEqual([]);
 });
 
+test('a replica that has neither seen a write nor read its snapshot leaves the file alone', async () => {
+  const { caller } = connect((await startOwnRedis()).port);
+  const { directory, path } = createDirectory();
+  writeFileSync(path, 'garbage');
+  await (await startFeed(caller, directory)).feed.stop();
+  expect(readFileSync(path, 'utf8')).toBe('garbage');
+});
+
 test('a snapshot holds any text', async () => {
   const { caller } = connect((await startOwnRedis()).port);
   const { directory } = createDirectory();
@@ -188,6 +196,8 @@ test('a snapshot that cannot be written is reported until it can', { tags: 'slow
   const { caller } = connect((await startOwnRedis()).port);
   const directory = join(createDirectory().directory, 'nested');
   const { feed, health } = await startFeed(caller, directory);
+  await until(() => existsSync(join(directory, 'customer-limits.jsonl')), Boolean);
+  rmSync(directory, { recursive: true });
   writeFileSync(directory, 'not a directory');
   await setRecords(feed.store, { 'user=a': '1' });
   await expect.poll(() => health.messages.join()).toMatch(/^cannot write the snapshot/);

@@ -24,6 +24,7 @@ customer_key: user
 descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 5, plans: { pro: 1000 } } }]`,
 };
 const HEALTHY = ['200 OK', '200 OK', '200 OK'];
+const IN_OUTAGE = [expect.stringMatching(/^500 the customer records have not/), '200 OK', '200 OK'];
 
 async function startServer(password: string, args: readonly string[] = []) {
   const server = await startRedis({
@@ -157,7 +158,7 @@ test('a cluster at its connection limit is an outage', async () => {
   const env = { REDIS_TYPE: 'CLUSTER', REDIS_AUTH: 'secret' };
   const replica = await startReplica(cluster.nodes()[0]?.port as number, env);
   await expect.poll(replica.metrics).toContain('class="max_clients"');
-  expect(await replica.probe()).toEqual(HEALTHY);
+  expect(await replica.probe()).toEqual(IN_OUTAGE);
   await replica.stop();
 });
 
@@ -315,8 +316,8 @@ test('a working main Redis does not hide a refusal by the per-second Redis', asy
   await expectRefusal(replica, 'set REDIS_PERSECOND_AUTH');
 });
 
-test('a replica that starts during an outage is ready', async () => {
-  expect(await (await startReplica(await freePort())).probe()).toEqual(HEALTHY);
+test('an outage is no refusal, and only keeps the plans from loading', async () => {
+  expect(await (await startReplica(await freePort())).probe()).toEqual(IN_OUTAGE);
 });
 
 test('a long command without a password gets the advice to set one', async () => {
