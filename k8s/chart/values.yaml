@@ -9,7 +9,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []       # For example: [{ name: my-registry }]
 
-replicas: 2                # Ignored if autoscaling is enabled.
+# Defaults to 2 with Redis. Without Redis it defaults to 1, because each replica would allow the full limit.
+replicas: null             # Ignored if autoscaling is enabled.
 
 # The limits files. Weir reloads an edit without a restart once the kubelet has updated the volume, which takes about a minute.
 limits:
@@ -64,7 +65,7 @@ quota:
 # TLS on the gRPC port that Envoy calls.
 tls:
   existingSecret: ""       # A Secret with tls.crt and tls.key, plus ca.crt for mTLS.
-  clientCertificates: false # Enables mTLS: Envoy must present a certificate signed by ca.crt.
+  clientCertificates: false # Enables mTLS: Envoy must present a certificate signed by ca.crt. Needs existingSecret or certManager.
 
 # Lets cert-manager issue the certificates, instead of tls.existingSecret and quota.tlsSecret.
 certManager:
@@ -108,7 +109,7 @@ metrics:
 
 networkPolicy:
   enabled: false
-  from: []                 # The peers that may call port 8081. Empty allows all.
+  from: []                 # Required: the peers that may call port 8081, or `all` to admit every source.
   metricsFrom: []          # The peers that may scrape metrics. Empty allows all.
   egress: []               # Egress rules in addition to DNS, such as one for Redis. Empty allows all.
 

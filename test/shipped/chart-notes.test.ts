@@ -55,13 +55,20 @@ const ISSUER = { issuerRef: { kind: 'Issuer', name: 'own' } };
 
 test.each([
   [{}, []],
-  [{ networkPolicy: { enabled: true } }, ['networkPolicy.from', 'networkPolicy.metricsFrom']],
+  [{ networkPolicy: { enabled: true, from: 'all' } }, ['networkPolicy.metricsFrom']],
   [{ networkPolicy: { enabled: true, from: SOURCES } }, ['networkPolicy.metricsFrom']],
   [{ networkPolicy: { enabled: true, from: SOURCES, metricsFrom: SOURCES } }, []],
-  [{ tls: { clientCertificates: true } }, ['tls.existingSecret']],
   [{ tls: { clientCertificates: true, existingSecret: 'tls' } }, []],
   [{ tls: { clientCertificates: true }, certManager: ISSUER }, []],
 ])('with %j, the warnings ask for %j', async (values, missing) => {
   const warnings = (await renderChartNotes(values)).match(/^WARNING: .*\n.*/gm) ?? [];
   expect(warnings).toEqual(missing.map((name) => expect.stringContaining(name)));
+});
+
+test.each([
+  [{}, 'a single replica counts in its own memory'],
+  [{ replicas: 3 }, 'up to 3 times'],
+  [{ autoscaling: { enabled: true } }, 'up to 6 times'],
+])('with %j and no Redis, the notes say "%s"', async (values, text) => {
+  expect(await renderChartNotes(values)).toContain(text);
 });

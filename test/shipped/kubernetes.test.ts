@@ -94,7 +94,7 @@ describe('the chart', () => {
       tls: { clientCertificates: true },
       autoscaling: { enabled: true, maxReplicas: 9 },
       metrics: { podMonitor: { enabled: true }, annotations: true, dashboards: true },
-      networkPolicy: { enabled: true, egress: [{ ports: [{ port: 6379 }] }] },
+      networkPolicy: { enabled: true, from: 'all', egress: [{ ports: [{ port: 6379 }] }] },
       limits: { extraConfigMaps: ['team-a'], mergeDomains: true },
       settings: {
         LOG_LEVEL: 'INFO',
@@ -133,6 +133,23 @@ describe('the chart', () => {
     const { spec } = findManifest(manifests, 'Certificate', 'w-weir-voter');
     expect(spec.dnsNames).toContain(first?.host);
     expect(spec.dnsNames).toContain(getEnv(server)['QUOTA_PEER_NAMES']);
+  });
+
+  test.each([
+    [{}, 1],
+    [{ extraEnv: [{ name: 'LOG_LEVEL', value: 'INFO' }] }, 1],
+    [{ redis: { url: 'redis:6379' } }, 2],
+    [{ redis: { existingSecret: 'redis' } }, 2],
+    [{ settings: { REDIS_URL: 'redis:6379' } }, 2],
+    [{ extraEnv: [{ name: 'REDIS_URL', value: 'redis:6379' }] }, 2],
+    [{ extraEnvFrom: [{ secretRef: { name: 'redis' } }] }, 2],
+    // The reused values of 0.16.2 have this number.
+    [{ replicas: 2 }, 2],
+    [{ replicas: 0, redis: { url: 'redis:6379' } }, 0],
+  ])('with %j, runs %i replicas', async (values, replicas) => {
+    const manifests = await renderChart(values);
+    expect(findManifest(manifests, 'Deployment', 'w-weir')['spec'].replicas).toBe(replicas);
+    expect(manifests.some(({ kind }) => kind === 'PodDisruptionBudget')).toBe(replicas > 1);
   });
 
   test('omits a file that is null, as the removed example is after `helm upgrade --reuse-values`', async () => {
@@ -218,6 +235,9 @@ describe('the chart', () => {
     [{ quota: { voters: { enabled: true, replicas: 2 } } }, 'replicas'],
     [{ quota: { voters: { enabled: true } } }, 'quota.tlsSecret'],
     [{ image: { digest: 'latest' } }, 'digest'],
+    [{ tls: { clientCertificates: true } }, 'set tls.existingSecret or certManager.issuerRef'],
+    [{ networkPolicy: { enabled: true } }, 'set networkPolicy.from=all'],
+    [{ networkPolicy: { enabled: true, from: 'gateway' } }, '/networkPolicy/from'],
   ])('rejects %j', async (values, text) => {
     await expect(renderChart(values)).rejects.toThrow(text);
   });

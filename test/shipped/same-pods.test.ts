@@ -16,7 +16,7 @@ import { buildSecret, findWorkload, type Role, resolveEnv } from './rendered-pod
 const VALUES: Record<string, Manifest> = {
   dashboards: { metrics: { dashboards: true } },
   monitoring: { metrics: { podMonitor: { enabled: true }, prometheusRule: { enabled: true } } },
-  'network-policy': { networkPolicy: { enabled: true } },
+  'network-policy': { networkPolicy: { enabled: true, from: 'all' } },
   redis: { redis: { url: 'weir-redis:6379' } },
   tls: { tls: { existingSecret: 'weir-tls' } },
   voters: { quota: { voters: { enabled: true }, tlsSecret: 'weir-quota-tls' } },

@@ -30,6 +30,8 @@
 {{- $_ := set $set "GRPC_SERVER_TLS_CERT" "/etc/weir/tls/tls.crt" -}}
 {{- $_ := set $set "GRPC_SERVER_TLS_KEY" "/etc/weir/tls/tls.key" -}}
 {{- if .Values.tls.clientCertificates }}{{ $_ := set $set "GRPC_CLIENT_TLS_CACERT" "/etc/weir/tls/ca.crt" }}{{ end -}}
+{{- else if .Values.tls.clientCertificates -}}
+{{- fail "tls.clientCertificates requires a certificate, or port 8081 would accept any caller in plaintext: set tls.existingSecret or certManager.issuerRef, and configure Envoy to match (docs/guides/security.md#tls-and-mtls). To run without TLS, set tls.clientCertificates=false" -}}
 {{- end -}}
 {{- if .Values.quota.voters.enabled -}}
 {{- /* With Redis, the default `auto` counts the replicas. The chart doesn't spell it out, because older images reject it. */ -}}

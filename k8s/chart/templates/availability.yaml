@@ -1,5 +1,5 @@
 {{- $selector := include "weir.selector" . }}
-{{- $replicas := ternary .Values.autoscaling.minReplicas .Values.replicas .Values.autoscaling.enabled }}
+{{- $replicas := ternary .Values.autoscaling.minReplicas (include "weir.fixedReplicas" .) .Values.autoscaling.enabled }}
 {{- if and .Values.podDisruptionBudget.enabled (ge (int $replicas) 2) }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget

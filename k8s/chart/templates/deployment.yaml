@@ -5,7 +5,7 @@ metadata:
   labels: {{ include "weir.labels" . | nindent 4 }}
 spec:
   {{- if not .Values.autoscaling.enabled }}
-  replicas: {{ .Values.replicas }}
+  replicas: {{ include "weir.fixedReplicas" . }}
   {{- end }}
   selector:
     matchLabels:
