@@ -111,7 +111,7 @@ networkPolicy:
   enabled: false
   from: []                 # Required: the peers that may call port 8081, or `all` to admit every source.
   metricsFrom: []          # The peers that may scrape metrics. Empty allows all.
-  egress: []               # Egress rules in addition to DNS, such as one for Redis. Empty allows all.
+  egress: []               # Egress rules in addition to DNS and Weir's own pods, such as one for Redis. Empty allows all.
 
 # How long a terminating pod keeps serving after it reports not ready. DNS can cache a pod's address for 30 s, and Envoy
 # resolves it every 5 s.
