@@ -150,7 +150,7 @@ test('releases the slot if the call fails because of another counter', () => {
   expect(summarize(world.ask('tenant=a'))).toBe('OK | OK 1');
 });
 
-test.each([{ replicas: 2 }, { replicas: 1, isCountUnknown: true }])(
+test.each([{ replicas: 2 }, { replicas: 1, mayHaveSiblings: true }])(
   'during an outage, releases may all go to another replica (%o)',
   (count) => {
     const { inner, store } = createFallbackStore(count);

@@ -40,7 +40,9 @@ export class Child {
   constructor(options: ChildOptions) {
     const [file, ...args] = options.command as [string, ...string[]];
     this.#name = file.split('/').at(-1) as string;
-    const { env, cwd } = options;
+    // With its default HOST, Weir would tell its siblings to send hits to this machine's network address.
+    const env = { HOST: '127.0.0.1', ...options.env };
+    const { cwd } = options;
     this.#process = spawn(file, args, { env, cwd, stdio: ['ignore', 'pipe', 'pipe'] });
     running.add(this.#process);
     for (const stream of [this.#process.stdout, this.#process.stderr]) {

@@ -27,6 +27,7 @@ async function serve(limits: Partial<HttpLimits>, options: Partial<HttpServerOpt
     whyUnhealthy: () => null,
     whyNotReady: () => null,
     isStoreUnresponsive: () => false,
+    receiveHits: async () => false,
     log: () => {},
     limits: { ...DEFAULT_HTTP_LIMITS, ...limits },
     ...options,

@@ -23,7 +23,7 @@ const SLOTS = {
 } as const;
 const RATE = { key: 'rate', failureMode: 'local' } as const;
 
-function createFixture(fleet = { replicas: 1, isCountUnknown: false }) {
+function createFixture(fleet = { replicas: 1, mayHaveSiblings: false }) {
   const clock = { now: 100 * 3_600_000 };
   const now = () => clock.now;
   const inner = new FailingStore(now);
@@ -40,8 +40,8 @@ function createFixture(fleet = { replicas: 1, isCountUnknown: false }) {
 }
 
 describe.each([
-  { replicas: 2, isCountUnknown: false },
-  { replicas: 1, isCountUnknown: true },
+  { replicas: 2, mayHaveSiblings: false },
+  { replicas: 1, mayHaveSiblings: true },
 ])('a replica that may not be alone (%j)', (fleet) => {
   test.each<[string, Partial<TestCharge>, TestCharge[], number, number]>([
     ['grants all slots to every request', { hits: 2 }, [], 2, 2],

@@ -1,7 +1,7 @@
 /**
  * What a user gets by swapping envoyproxy/ratelimit's image for Weir's: the built program with only the variables that
  * Istio's and Envoy Gateway's manifests set, behind a real Envoy with a plain cluster. Unlike the other fixtures, this
- * one raises none of Weir's timeouts and leaves the listen addresses and overload control at their defaults.
+ * one raises none of Weir's timeouts and leaves the gRPC address and overload control at their defaults.
  */
 import { listMissingV8Options } from '../../../src/cli/commands/serve.ts';
 import { Child } from '../../support/child.ts';

@@ -41,6 +41,8 @@ export class Pod implements AsyncDisposable {
         NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
         ...LOOPBACK,
         ...Object.fromEntries(relocated),
+        // With a wildcard, Weir would publish this machine's network address in Redis.
+        HOST: LOOPBACK.HOST,
         PORT: String(ports.http),
         GRPC_PORT: String(ports.grpc),
         DEBUG_PORT: String(ports.debug),
