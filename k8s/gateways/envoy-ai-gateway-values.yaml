@@ -5,7 +5,6 @@
 #
 # If that service already exists, don't install this chart over it. Change its image instead, which keeps its variables,
 # and add KEY_FORMAT=reference, or every quota starts again (docs/getting-started/migrating.md#keep-the-existing-counters).
-# Also add LOCAL_LIMITER_REPLICAS=1, as below.
 #
 # Token limits in a BackendTrafficPolicy use Envoy Gateway's service instead. See envoy-gateway-values.yaml.
 fullnameOverride: envoy-ai-gateway-ratelimit
@@ -16,5 +15,3 @@ settings:
   CONFIG_TYPE: GRPC_XDS_SOTW
   CONFIG_GRPC_XDS_NODE_ID: envoy-ai-gateway-ratelimit
   CONFIG_GRPC_XDS_SERVER_URL: ai-gateway-controller.envoy-ai-gateway-system.svc.cluster.local:18002
-  # Envoy calls the cluster IP, so a client's connection reaches only one pod. See docs/guides/high-availability.md#one-address.
-  LOCAL_LIMITER_REPLICAS: "1"
