@@ -2,10 +2,17 @@
 import { formatCount, formatInteger } from '../../core/format-count.ts';
 
 const UNCONFIRMED_PERCENT_MAX = 10;
+/** A script may always remove this many customers, because ordinary churn is a large share of a small table. */
+const UNATTENDED_REMOVALS_MIN = 10;
 
 /** `covered` is the number of existing records that the import lists or removes. */
 export function needsConfirmation(removed: number, covered: number): boolean {
   return exceedsPercent(removed, covered, UNCONFIRMED_PERCENT_MAX);
+}
+
+/** Returns how many customers an import may remove if nobody can confirm it. */
+export function computeUnattendedRemovalsMax(covered: number): number {
+  return Math.max(UNATTENDED_REMOVALS_MIN, Math.floor((covered * UNCONFIRMED_PERCENT_MAX) / 100));
 }
 
 export function exceedsPercent(removed: number, covered: number, percent: number): boolean {

@@ -103,6 +103,43 @@ test('a terminal asks before removing more than 10%', async () => {
   ]);
 });
 
+test.each([
+  { before: 195, after: 60, removals: '135 of 195 customers (70%)', maximum: 19 },
+  { before: 200, after: 179, removals: '21 of 200 customers (11%)', maximum: 20 },
+  { before: 12, after: 1, removals: '11 of 12 customers (92%)', maximum: 10 },
+])('a script cannot remove $removals without --max-removals', async (row) => {
+  const { before, after, removals, maximum } = row;
+  const { load, list } = await start();
+  await load(buildTable(before));
+
+  const { code, errors } = await load(buildTable(after), ['--replace']);
+
+  expect([code, errors]).toEqual([1, [expect.stringContaining(`would remove ${removals}`)]]);
+  expect(errors[0]).toContain(`the maximum is ${maximum}. Check that the file is complete`);
+  expect((await load(buildTable(after), ['--replace', '--dry-run'])).code).toBe(0);
+  expect(await list()).toHaveLength(before);
+  expect((await load(buildTable(before - maximum), ['--replace'])).code).toBe(0);
+  expect(await list()).toHaveLength(before - maximum);
+  await load(buildTable(before));
+  expect((await load(buildTable(after), ['--replace', '--max-removals', '100%'])).code).toBe(0);
+  expect(await list()).toHaveLength(after);
+});
+
+test('a script cannot take the plans of many customers who keep a top-up', async () => {
+  const { load, run, list } = await start();
+  await load(buildTable(12));
+  for (let index = 1; index < 12; index += 1)
+    await run(
+      `customer set shop customer=c${index} --limit monthly=+5 --until period-end --reason r`,
+    );
+  const before = await list();
+
+  const { code, errors } = await load(buildTable(1), ['--replace']);
+
+  expect([code, errors]).toEqual([1, [expect.stringContaining('would remove 11 of 12')]]);
+  expect(await list()).toEqual(before);
+});
+
 test('any replica undoes an import, except for the records that have changed since', async () => {
   const { port } = await startOwnRedis();
   const [{ load, update }, { run, list, call }] = await Promise.all([start(port), start(port)]);

@@ -70,7 +70,7 @@ test('a domain is emptied by importing one row and deleting its customer', async
   const folder = createLimitsDirectory({ 'one.csv': 'user,blocked\nnobody,yes\n' });
   for (const command of [
     'weir customer block shop user=outdated',
-    `weir customer import shop ${folder}/one.csv --replace`,
+    `weir customer import shop ${folder}/one.csv --replace --max-removals 100%`,
     `${findRunbookCommand('replication', 'customer delete')} shop user=nobody`,
   ])
     expect(await a.run(`${command} --reason restore`)).toMatch(SUCCESS);
