@@ -1,6 +1,6 @@
 /** The definition of a command. Parsing, help, shell completion and docs/reference/cli.md are all derived from it. */
 import type { Readable } from 'node:stream';
-import { type Environment, readSettings } from '../settings/read-settings.ts';
+import { type Environment, readCommandSettings } from '../settings/read-settings.ts';
 import type { Settings } from '../settings/settings.ts';
 import { ConfigurationError, type ExitCode, reportError } from './errors.ts';
 import { escapeOutput, type Output } from './output/output.ts';
@@ -118,7 +118,7 @@ export function formatFlag(optionName: string): string {
 
 /** Reads the service's settings, for commands that run in the service's environment. */
 export function requireSettings(env: Environment): Settings {
-  const result = readSettings(env);
+  const result = readCommandSettings(env);
   if ('problems' in result) throw new ConfigurationError(...result.problems);
   return result.settings;
 }

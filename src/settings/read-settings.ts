@@ -35,6 +35,15 @@ const PEM_TEXT = /-----BEGIN |^LS0tLS1CRUdJTi/;
 /** Replaces a private key that was pasted in place of its path, because errors quote the path. */
 const PEM_PLACEHOLDER = '(PEM text instead of a file path)';
 
+/** These show that the operator wants a Redis. Counting in memory instead would let each replica allow the full limit. */
+const REDIS_CONNECTION_SETTINGS = [
+  'REDIS_SOCKET_TYPE',
+  'REDIS_TYPE',
+  'REDIS_AUTH',
+  'REDIS_AUTH_FILE',
+  'REDIS_TLS',
+] as const;
+
 /** Never throws. Only the service needs `pathExists`, to find its default limits directory. */
 export function readSettings(
   env: Environment,
@@ -54,12 +63,17 @@ export function readSettings(
     const names = empty.map(({ name }) => name).join(', ');
     notes.push(`using the defaults for empty variables: ${names}`);
   }
-  if (env.REDIS_URL === '' && values.BACKEND_TYPE === '') {
+  const isMemoryImplied = !env.REDIS_URL && values.BACKEND_TYPE === '';
+  const redisSetting = REDIS_CONNECTION_SETTINGS.find((name) => env[name] && values[name]);
+  if (isMemoryImplied && redisSetting === undefined && env.REDIS_URL === '') {
     warnings.push(
       'REDIS_URL is empty: counters are in memory, so each replica allows the full limit',
     );
   }
   reportUnknownVariables(env, notes, warnings);
+  // The remaining checks depend on the backend, and would describe counters in memory.
+  if (isMemoryImplied && redisSetting !== undefined)
+    return { problems: [...problems, describeMissingRedisUrl(redisSetting)], notes, warnings };
   const settings = buildSettings({
     values: values as unknown as Values,
     isSet: (name) => (env[name] ?? '') !== '',
@@ -72,6 +86,18 @@ export function readSettings(
   return problems.length > 0
     ? { problems, ...diagnostics }
     : { settings: deepFreeze(settings), ...diagnostics };
+}
+
+function describeMissingRedisUrl(setting: string): string {
+  return `REDIS_URL must be set, because ${setting} is set. To count in memory, set BACKEND_TYPE=memory. To use envoyproxy/ratelimit's default socket, set BACKEND_TYPE=redis`;
+}
+
+/**
+ * Reads the settings for a command in the service's container. The command may lack a REDIS_URL that the container's
+ * entrypoint computes for the service, which must not fail a health check.
+ */
+export function readCommandSettings(env: Environment): ReadResult {
+  return readSettings(env.REDIS_URL || env.BACKEND_TYPE ? env : { ...env, BACKEND_TYPE: 'memory' });
 }
 
 interface MessageLists {

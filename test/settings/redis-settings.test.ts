@@ -11,7 +11,7 @@ const unix = (path: string) => ({ kind: 'unix', path });
 
 describe('Redis variables with counters in memory', () => {
   it.each([
-    [{ REDIS_AUTH: 'x', REDIS_TLS: 'false' }, 'REDIS_AUTH', ': set REDIS_URL'],
+    [{ REDIS_TIMEOUT: '5ms', REDIS_TLS: 'false' }, 'REDIS_TIMEOUT', ': set REDIS_URL'],
     [{ REDIS_URL: 'r:1', BACKEND_TYPE: 'memory' }, 'REDIS_URL', ' (BACKEND_TYPE=memory)'],
   ])('%j: notes that %s has no effect', (env, name, cause) => {
     const notes = readSettings(env as Environment).notes.filter((note) => note.includes('REDIS'));
