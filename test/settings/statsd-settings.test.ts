@@ -24,6 +24,15 @@ describe('statsd metrics', () => {
     expect(readStatsd({ STATSD_HOST: 'statsd', USE_STATSD: 'false' })).toBeNull();
   });
 
+  test("go to envoyproxy/ratelimit's default address with RUNTIME_ROOT, if a server listens", () => {
+    const read = (env: Environment) => readStatsd({ RUNTIME_ROOT: '/data', ...env });
+    expect(read({})).toMatchObject({ host: 'localhost', port: 8125, isOptional: true });
+    for (const env of [{ USE_STATSD: 'true' }, { STATSD_PORT: '9125' }, { USE_DOG_STATSD: 'true' }])
+      expect(read(env)).toMatchObject({ isOptional: false });
+    for (const env of [{ USE_STATSD: 'false' }, { USE_PROMETHEUS: 'true' }, { DISABLE_STATS: '1' }])
+      expect(read(env)).toBeNull();
+  });
+
   test('find the uppercase variables of a lowercase mogrifier', () => {
     const statsd = readStatsd({
       USE_DOG_STATSD: 'true',
@@ -47,6 +56,7 @@ describe('statsd metrics', () => {
       protocol: 'tcp',
       host: 'localhost',
       port: 8125,
+      isOptional: false,
       everyMs: 10_000,
       tags: [],
       mogrifiers: [],

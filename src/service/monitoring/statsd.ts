@@ -47,6 +47,7 @@ export function createStatsdReporter(
         ? createStatsdFormat(tags)
         : createDogStatsdFormat(tags, compileMogrifiers(mogrifiers.filter(isUsable))),
     sender,
+    isOptional: settings.isOptional,
     everyMs,
   });
 }

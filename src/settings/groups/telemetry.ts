@@ -54,7 +54,9 @@ export function buildStatsdSettings(context: SettingsContext, tags: readonly Sta
   // envoyproxy/ratelimit sends by default, so its manifests may set only the address. A Kubernetes service link
   // (STATSD_PORT=tcp://…) does not count.
   const hasAddress = isSet('STATSD_HOST') || /^\d+$/.test(context.getEnv('STATSD_PORT'));
-  const isPlain = isSet('USE_STATSD') ? values.USE_STATSD : hasAddress && !values.USE_PROMETHEUS;
+  // RUNTIME_ROOT marks a manifest of envoyproxy/ratelimit, which may rely on the default address too.
+  const isImplied = (hasAddress || isSet('RUNTIME_ROOT')) && !values.USE_PROMETHEUS;
+  const isPlain = isSet('USE_STATSD') ? values.USE_STATSD : isImplied;
   if (values.DISABLE_STATS || !(isDatadog || isPlain)) {
     if (isSet('STATSD_HOST') && !isSet('USE_STATSD') && !values.DISABLE_STATS) {
       notes.push('STATSD_HOST has no effect while USE_PROMETHEUS is true');
@@ -71,6 +73,8 @@ export function buildStatsdSettings(context: SettingsContext, tags: readonly Sta
     // envoyproxy/ratelimit needs brackets around an IPv6 address.
     host: values.STATSD_HOST.replace(/^\[(.*)\]$/, '$1'),
     port: values.STATSD_PORT,
+    /** No setting asks for statsd, so a missing server is no problem. */
+    isOptional: !isDatadog && !hasAddress && !isSet('USE_STATSD'),
     everyMs: Math.max(everyMs, FLUSH_INTERVAL_MS_MIN),
     tags: isDatadog ? [...readDatadogTags(context), ...tags] : tags,
     mogrifiers: isDatadog ? readMogrifiers(context) : [],

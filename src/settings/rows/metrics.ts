@@ -41,7 +41,7 @@ export const METRICS_ROWS = [
     bool('DISABLE_STATS', 'false', { doc: 'Disables all metrics.' }),
     bool('USE_STATSD', 'false', {
       hasInferredDefault: true,
-      doc: 'Sends metrics to statsd. Default: true if `STATSD_HOST` or `STATSD_PORT` is set, and neither `USE_PROMETHEUS` nor `USE_DOG_STATSD` is true.',
+      doc: 'Sends metrics to statsd. Default: true if `STATSD_HOST`, `STATSD_PORT` or `RUNTIME_ROOT` is set, and neither `USE_PROMETHEUS` nor `USE_DOG_STATSD` is true.',
     }),
     text('STATSD_HOST', 'localhost', { doc: 'Host of the statsd server or Datadog agent.' }),
     port('STATSD_PORT', '8125', { doc: 'Port of the statsd server or Datadog agent.' }),

@@ -24,6 +24,7 @@ export class LineSender {
   #opening: Promise<void> | null = null;
   #retryTimer: NodeJS.Timeout | null = null;
   #isServerUnavailable = false;
+  #hasFoundServer = false;
   #isClosed = false;
   #buffer: string[] = [];
   #bufferedBytes = 0;
@@ -32,6 +33,15 @@ export class LineSender {
   constructor(address: StatsdAddress, events: SenderEvents) {
     this.#address = address;
     this.#events = events;
+  }
+
+  /** Tries to connect, and reports no failure. Once it has returned true, it always does. Call `send` only after that. */
+  async findServer(): Promise<boolean> {
+    if (!this.#hasFoundServer) {
+      this.#transport = await this.#connect().catch(() => null);
+      this.#hasFoundServer = this.#transport !== null;
+    }
+    return this.#hasFoundServer;
   }
 
   /** Lines must not end in a newline. */
@@ -64,11 +74,13 @@ export class LineSender {
     await transport?.end();
   }
 
+  #connect(): Promise<StatsdTransport> {
+    return openTransport(this.#address, () => this.#onDisconnect('the connection was closed'));
+  }
+
   async #open(): Promise<void> {
     try {
-      this.#transport = await openTransport(this.#address, () =>
-        this.#onDisconnect('the connection was closed'),
-      );
+      this.#transport = await this.#connect();
       if (this.#isServerUnavailable) this.#events.onRestored();
       this.#isServerUnavailable = false;
       this.#transport.write(this.#buffer);

@@ -17,6 +17,8 @@ export interface StatsdReporterOptions {
   readonly counts: CountsReporter;
   readonly format: LineFormat;
   readonly sender: LineSender;
+  /** Builds no report until the server has accepted a connection. The first report then has all earlier counts. */
+  readonly isOptional?: boolean;
   readonly everyMs: DurationMs;
 }
 
@@ -51,7 +53,8 @@ export class StatsdReporter {
   }
 
   async #report(): Promise<void> {
-    const { counts, format, sender } = this.#options;
+    const { counts, format, sender, isOptional } = this.#options;
+    if (isOptional && !(await sender.findServer())) return;
     let lines: string[] = [];
     const flush = async (): Promise<void> => {
       sender.send(lines);
