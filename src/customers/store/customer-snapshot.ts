@@ -3,6 +3,7 @@
  * records.
  */
 
+import { join } from 'node:path';
 import {
   type Snapshot,
   SnapshotKeeper,
@@ -21,13 +22,18 @@ interface Header extends Pick<Copy, 'vector' | 'lost'> {
   readonly count: number;
 }
 
+/** The subdirectory of SNAPSHOT_DIR for the latest copy that was too old to merge. It can serve as a SNAPSHOT_DIR itself. */
+const DISCARDED_DIRECTORY = 'discarded';
+
 export class CustomerSnapshot {
+  readonly #options: SnapshotOptions;
   readonly #keeper: SnapshotKeeper<Header>;
   readonly #replicator: Replicator;
   /** Whether a valid file was loaded, even one without records. */
   isLoaded = false;
 
   constructor(replicator: Replicator, options: SnapshotOptions) {
+    this.#options = options;
     this.#keeper = new SnapshotKeeper('customers', options);
     this.#replicator = replicator;
   }
@@ -55,20 +61,36 @@ export class CustomerSnapshot {
   }
 
   /**
+   * Saves a copy that a merge has discarded, and returns its directory. Renaming the file would not do, because a replica
+   * that shares SNAPSHOT_DIR may have replaced it. Never rejects.
+   */
+  async setAside(copy: Copy): Promise<string> {
+    const directory = join(this.#options.directory, DISCARDED_DIRECTORY);
+    const keeper = new SnapshotKeeper<Header>('customers', { ...this.#options, directory });
+    await keeper.flush(toSnapshot(copy, []));
+    return directory;
+  }
+
+  /**
    * Until this process has seen a write, the file only tells a restarted process that Redis had no records. That is not
    * worth replacing an unreadable file, which may belong to the deployment's real CACHE_KEY_PREFIX.
    */
   #capture(hasSynced: boolean): Snapshot<Header> | null {
     const { copy, intents } = this.#replicator;
-    const { records, vector, lost } = copy;
-    if (Object.keys(vector).length === 0 && (!hasSynced || this.#keeper.hasLoadFailed)) return null;
-    return {
-      state: copy,
-      header: { count: records.count, vector, lost, intents },
-      texts: listPacked(records),
-      isIncludedIn: (stored) => includesAll(stored.vector, vector),
-    };
+    const isUnwritten = Object.keys(copy.vector).length === 0;
+    if (isUnwritten && (!hasSynced || this.#keeper.hasLoadFailed)) return null;
+    return toSnapshot(copy, intents);
   }
+}
+
+function toSnapshot(copy: Copy, intents: readonly Intent[]): Snapshot<Header> {
+  const { records, vector, lost } = copy;
+  return {
+    state: copy,
+    header: { count: records.count, vector, lost, intents },
+    texts: listPacked(records),
+    isIncludedIn: (stored) => includesAll(stored.vector, vector),
+  };
 }
 
 function* listPacked({ buckets }: RecordSet): Generator<string> {

@@ -69,8 +69,8 @@ export interface ReplicatorOptions {
   /** Makes the request path apply `next`. */
   readonly activate: (previous: RecordSet, next: RecordSet) => Promise<void>;
   readonly onRestored: (recovery: Recovery) => void;
-  /** Called if a merge has discarded records of a copy that is too old to tell whether Redis ever had them. */
-  readonly onDiscarded?: (discarded: Discarded) => void;
+  /** Awaited if a merge has discarded records of `copy`, which is too old to tell whether Redis ever had them. */
+  readonly onDiscarded?: (discarded: Discarded, copy: Copy) => Promise<void>;
 }
 
 /** `stored` is null if all records in Redis must be rewritten from this process's copy. */
@@ -126,7 +126,7 @@ export class Replicator {
       this.#stored = stored;
       await this.#merge(stored.copy);
       if (isReloaded && hasForgotten(stored.copy.vector, own.vector))
-        await this.#reportDiscarded(own.records);
+        await this.#reportDiscarded(own);
     }
     const { vector, lost } = this.#copy;
     if (!includesAll(uniteVectors(vector, lost ?? {}), this.#stampedWrites))
@@ -214,9 +214,10 @@ export class Replicator {
     await this.#adopt(await mergeCopies(this.#copy, stored, () => this.intents, onConflict));
   }
 
-  async #reportDiscarded(before: RecordSet): Promise<void> {
-    const discarded = await countDiscarded(before, this.#copy.records);
-    if (discarded.dropped + discarded.replaced > 0) this.#options.onDiscarded?.(discarded);
+  async #reportDiscarded(before: Copy): Promise<void> {
+    const discarded = await countDiscarded(before.records, this.#copy.records);
+    if (discarded.dropped + discarded.replaced > 0)
+      await this.#options.onDiscarded?.(discarded, before);
   }
 
   async #salvage(head: Head, remainingRecords: RecordSet): Promise<ReadResult> {

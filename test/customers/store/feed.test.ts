@@ -19,6 +19,7 @@ import {
   listRecords,
   setRecords,
   stageImport,
+  writeAsFleet,
 } from './fixture.ts';
 
 const UNREACHABLE: RedisCaller = { call: () => Promise.reject(new Error('connection refused')) };
@@ -174,6 +175,25 @@ test('a replica that has neither seen a write nor read its snapshot leaves the f
   writeFileSync(path, 'garbage');
   await (await startFeed(caller, directory)).feed.stop();
   expect(readFileSync(path, 'utf8')).toBe('garbage');
+});
+
+test('a snapshot that returns too late is set aside, also by two replicas that share it', {
+  tags: 'slow',
+}, async () => {
+  const { redis, caller } = connect((await startOwnRedis()).port);
+  const { directory } = createDirectory();
+  const first = await startFeed(caller, directory);
+  await setRecords(first.feed.store, createTable(3, 'pro'));
+  await first.feed.stop();
+  await redis.flushall();
+  await writeAsFleet(caller, 513);
+
+  const returned = await Promise.all([0, 1].map(() => startFeed(caller, directory)));
+  for (const { feed } of returned) await feed.stop();
+
+  const load = async (path: string) => (await startFeed(UNREACHABLE, path)).overrides;
+  expect((await load(directory)).customerLimitCount).toBe(513);
+  expect((await load(join(directory, 'discarded'))).customerLimitCount).toBe(3);
 });
 
 test('a snapshot holds any text', async () => {

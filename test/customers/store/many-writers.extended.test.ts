@@ -1,9 +1,10 @@
 /** A snapshot returns after many processes have written to an empty Redis. many-writers.test.ts has the exact bounds. */
-import { cpSync } from 'node:fs';
+import { execSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { findRunbookCommand } from '../../monitoring/fixes/advice.ts';
+import { readRunbooks } from '../../monitoring/shipped.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { parseCommand } from '../../support/docs/commands.ts';
 import { connect } from './connect.ts';
@@ -40,8 +41,6 @@ test('a snapshot restores every record after 33 writers', async () => {
 test('after 513 writers, the log counts the discarded records, and the steps in the runbook restore them', async () => {
   const { redisPort, caller, env } = await loseRecords();
   const lostAt = new Date().toISOString();
-  const backup = createLimitsDirectory();
-  cpSync(env.SNAPSHOT_DIR, backup, { recursive: true });
   const fleet = await startCustomerReplica({ redisPort });
   await fleet.set('user=u0', '9');
   const added = await writeAsFleet(caller, 512);
@@ -50,10 +49,16 @@ test('after 513 writers, the log counts the discarded records, and the steps in 
   await expect
     .poll(() => returned.service.child.output)
     .toMatch(new RegExp(`${DISCARDED}.*dropped\\W+49\\W+replaced\\W+1\\b`));
+  expect(returned.service.child.output).toContain(`savedIn=${env.SNAPSHOT_DIR}/discarded`);
+  await returned.service.stop();
 
+  const cwd = createLimitsDirectory();
+  const [copyCommand = 'false'] =
+    /(?<=`)cp [^`]+/.exec(readRunbooks().get('lost-records') ?? '') ?? [];
+  execSync(copyCommand, { cwd, env: { ...process.env, ...env } });
   const separate = await startCustomerReplica({
     redisPort: (await startOwnRedis()).port,
-    env: { SNAPSHOT_DIR: backup },
+    env: { SNAPSHOT_DIR: join(cwd, 'recovered') },
   });
   const [, ...rows] = await separate.weir('customer', 'export', 'shop');
   const file = join(createLimitsDirectory({ 'backup.csv': rows.join('\n') }), 'backup.csv');

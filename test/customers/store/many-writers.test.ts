@@ -49,7 +49,9 @@ test('a stale copy revives no deleted record after 40 writers, and reports nothi
   const first = createStore(caller);
   await setRecords(first, createTable(5, 'pro'));
   const reports: Discarded[] = [];
-  const returning = createStore(caller, { onDiscarded: (report) => reports.push(report) });
+  const returning = createStore(caller, {
+    onDiscarded: async (report) => void reports.push(report),
+  });
   await returning.replicator.seed(first.replicator.copy, first.replicator.intents);
   await setRecords(first, createTable(5, ''));
   const added = await writeAsFleet(caller, 40);
