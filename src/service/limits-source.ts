@@ -97,6 +97,7 @@ export function buildCompileOptions(
     calendar: new Calendar(counters.calendar),
     nearLimitRatio,
     replacesMetricDots,
+    canLease: settings.quota.canLease,
     bindStats: (domain, path) => telemetry.getRuleStats(domain, path),
     bindTally: (domain, path, limit) => telemetry.getRuleTally(domain, path, limit),
     failureMode: storeFailureMode,

@@ -52,8 +52,14 @@ interface QuotaGroupSettings {
 }
 
 export function buildQuotaSettings(context: SettingsContext, backend: 'redis' | 'memory') {
+  const group = buildGroupSettings(context);
   return {
-    ...buildGroupSettings(context),
+    ...group,
+    /**
+     * If false, Redis counts leased limits like any others. A replica without peers leads itself, so it would share
+     * nothing with the others on its Redis. A data directory declares that it is the only replica.
+     */
+    canLease: backend === 'memory' || group.peers.length > 0 || group.directory !== null,
     ...toCallTimeout(context.values.QUOTA_TIMEOUT),
     promote: buildPromoteSettings(context, backend),
   } as const;

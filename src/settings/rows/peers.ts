@@ -15,7 +15,7 @@ export const PEERS_ROWS = defineRows({ group: 'Global quotas', origin: 'weir' },
     doc: 'Name of the quota group. Replicas and data directories from another group are rejected.',
   }),
   path('QUOTA_DATA_DIR', '', {
-    doc: 'Data directory of a voter. It must persist across restarts.',
+    doc: 'Data directory of a voter. It must persist across restarts. Without `QUOTA_PEERS`, it makes a single replica lease limits instead of counting them in Redis.',
   }),
   text('QUOTA_LISTEN', '', {
     doc: 'Listen address of a voter, as `host:port` or `:port`. Default: its port in `QUOTA_PEERS`, on all interfaces.',
