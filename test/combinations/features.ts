@@ -28,6 +28,8 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   concurrent: detectLimit(({ kind }) => kind === 'concurrent'),
   'charge: all': detectLimit(({ chargesAll }) => chargesAll),
   'charge: all_or_nothing': ({ isAllOrNothing }) => isAllOrNothing,
+  'all_or_nothing on a descriptor': ({ plan }) =>
+    plan.matches.some((match) => match.isAllOrNothing),
   'shadow mode': detectLimit(({ isShadow }) => isShadow),
   'quota mode': detectLimit(({ isQuota }) => isQuota),
   replaces: ({ plan }) => plan.hasReplaced,

@@ -34,7 +34,7 @@ export interface FileRule {
   readonly exempt?: true;
   readonly shadow_mode?: true;
   readonly quota_mode?: true;
-  readonly charge?: 'all';
+  readonly charge?: 'all' | 'all_or_nothing';
   readonly costs?: Costs;
   readonly on_limit?: OnLimit;
   readonly timezone?: string;

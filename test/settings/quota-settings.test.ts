@@ -17,6 +17,7 @@ const TLS = { QUOTA_TLS_CERT: 'c.pem', QUOTA_TLS_KEY: 'k.pem', QUOTA_TLS_CA: 'ca
 describe('a replica without peers', () => {
   it('is standalone', () => {
     expect(read({}).quota).toEqual({
+      canLease: true,
       nodeId: 'alone',
       clusterId: 'weir',
       peers: [],

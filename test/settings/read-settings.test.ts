@@ -181,7 +181,8 @@ describe('problems', () => {
       'assigning YEAR_RATE_LIMIT_START_MONTH: invalid month "Apr": expected an English month name such as January or April',
     ],
   ])('%s=%j: %s', (name, value, text) => {
-    expect(readProblems({ [name]: value })).toEqual([expect.stringContaining(text)]);
+    const env = { BACKEND_TYPE: 'memory', [name]: value };
+    expect(readProblems(env)).toEqual([expect.stringContaining(text)]);
   });
 
   it('truncate long values', () => {

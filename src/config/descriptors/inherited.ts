@@ -10,6 +10,16 @@ export const NOTHING_INHERITED: InheritedSettings = Object.freeze({});
 
 const WEEK_STARTS = new Map(WEEKDAYS.map((day) => [day.toLowerCase(), day]));
 
+/** At the top level, `charge: all_or_nothing` is a setting of the domain, so only a descriptor passes it down. */
+export function readDescriptorInherited(
+  map: TreeMap,
+  parent: InheritedSettings,
+): InheritedSettings {
+  const inherited = readInherited(map, parent);
+  if (map['charge'] !== 'all_or_nothing') return inherited;
+  return { ...inherited, chargesAllOrNothing: true, countsRejected: false };
+}
+
 /** Returns `parent` overridden by the keys in `map`. Returns the same object if `map` sets none. */
 export function readInherited(map: TreeMap, parent: InheritedSettings): InheritedSettings {
   const { critical, charge, costs } = map;

@@ -1,7 +1,9 @@
 /** Lockouts hit only clients that exceeded a limit, and operators can always find and lift them. */
+
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { connectRedis, startOwnCluster } from '../../support/redis/redis-access.ts';
 import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
@@ -87,7 +89,12 @@ describe('a burst that another limit rejects starts no lockout', () => {
   test('beside a leased limit', { tags: 'slow' }, async () => {
     const { port } = await startOwnRedis();
     await expectNoLockouts(
-      [await startReplica(FILE, { redisPort: port })],
+      [
+        await startReplica(FILE, {
+          redisPort: port,
+          env: { QUOTA_DATA_DIR: createLimitsDirectory() },
+        }),
+      ],
       ['user=ann + leased=a'],
     );
   });

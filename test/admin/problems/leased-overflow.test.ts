@@ -3,7 +3,9 @@ import { ReplicaReporter } from '../../../src/admin/live/replica-report.ts';
 import { OVERFLOWING_LIMITS_REPORTED_MAX } from '../../../src/admin/replica/live.ts';
 import { RuleTally } from '../../../src/core/counting/rule-stats.ts';
 import { Unit } from '../../../src/core/rules/unit.ts';
-import { startReplicaPair } from '../../support/replica-pair.ts';
+import { createLimitsDirectory } from '../../config/support.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+import { startReplica } from '../../support/replica-pair.ts';
 import { compileDomain } from '../../support/rules.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
@@ -21,7 +23,12 @@ const TOO_LONG = 'secret'.repeat(100);
 test("weir status names another replica's overflowing limits in a note", {
   tags: 'slow',
 }, async () => {
-  const { a, b } = await startReplicaPair(LIMITS);
+  const { port: redisPort } = await startOwnRedis();
+  const a = await startReplica(LIMITS, {
+    redisPort,
+    env: { QUOTA_DATA_DIR: createLimitsDirectory() },
+  });
+  const b = await startReplica(LIMITS, { redisPort });
   await a.send(`tenant=${TOO_LONG}`);
   await a.send(`token=${TOO_LONG} + user=ann`);
   const readStatus = async (): Promise<string> => (await b.weir('status')).join('\n');

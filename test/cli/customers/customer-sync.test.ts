@@ -146,7 +146,7 @@ test('any replica undoes an import, except for the records that have changed sin
   const many = Array.from({ length: 1200 }, (_, index) => `c${index},pro,\n`).join('');
   await load(THREE + many);
   const original = await list();
-  await load('Customer,Plan\nglobex,team\nnew,pro\n', ['--replace']);
+  await load('Customer,Plan\nglobex,team\nnew,pro\n', ['--replace', '--max-removals', '100%']);
   await update('customer=c7', { plan: 'team' });
   const { entries } = await call('ListHistory', { domain: 'shop' });
   const id = entries[1]?.['undoId'] as string;

@@ -58,11 +58,12 @@ export class Deployment {
       ...this.setup.env,
     };
     this.#resources.defer(installClock(() => this.now));
-    for (const _ of [0, 1]) {
+    for (const index of [0, 1]) {
+      // A data directory makes each replica lease by itself, so that requests span two stores.
       const started =
         'WORKERS' in this.setup.env
           ? startWithWorkers(env, join(this.#directory, 'time'))
-          : startInProcess(env);
+          : startInProcess({ ...env, QUOTA_DATA_DIR: join(this.#directory, `quota-${index}`) });
       this.replicas.push(this.#resources.use(await started));
     }
     await this.settle();

@@ -42,6 +42,7 @@ export interface Domain {
   readonly exemption: Route | null;
 }
 
+const RULE_CHARGES = ['all', 'all', 'all_or_nothing'] as const;
 /** A required key without a rule. */
 export const SESSION_KEY = 'session';
 const RULE_KEYS = ['user', 'tenant', 'tool'] as const;
@@ -91,7 +92,7 @@ function generateRoute(
   const parent: FileRule | null = isNested
     ? {
         key: `${key}_group`,
-        ...random.maybe(0.3, { charge: 'all' }),
+        ...random.maybe(0.35, { charge: random.pick(RULE_CHARGES) }),
         ...generateCosts(random),
         ...random.maybe(0.3, { value_to_metric: true }),
         ...generateCalendar(random),
@@ -158,7 +159,7 @@ function generateRuleBody(random: Random, key: string, names: string[]): Partial
     }),
     ...random.maybe(0.15, { shadow_mode: true }),
     ...random.maybe(0.25, { quota_mode: true }),
-    ...random.maybe(0.15, { charge: 'all' }),
+    ...random.maybe(0.2, { charge: random.pick(RULE_CHARGES) }),
     ...generateCosts(random),
     ...random.maybe(0.35, { on_limit: generateOnLimit(random, key) }),
     ...random.maybe(0.1, { detailed_metric: true }),

@@ -84,6 +84,8 @@ export interface Match {
   /** The rule of the file, if it has a limit. */
   readonly rule: FileRule | null;
   readonly isUnlimited: boolean;
+  /** The rule has `charge: all_or_nothing`, or inherits it from a descriptor. */
+  readonly isAllOrNothing: boolean;
   /** The rule has or inherits `exempt`, `charge`, `costs` or `on_limit`. */
   readonly hasWeirKeys: boolean;
   /** The file's limits with the operators' changes. */
@@ -117,6 +119,11 @@ export class Matcher {
   }
 }
 
+/** The nearest `charge` key decides. */
+function chargesAll(levels: readonly Pick<FileRule, 'charge'>[]): boolean {
+  return levels.findLast(({ charge }) => charge)?.charge === 'all';
+}
+
 function matchDescriptor(
   context: MatchContext,
   sent: readonly Entry[],
@@ -138,11 +145,12 @@ function matchDescriptor(
     costs,
     rule,
     isUnlimited,
+    isAllOrNothing: rules.some(({ charge }) => charge === 'all_or_nothing'),
     hasWeirKeys:
       isExempt ||
       costs !== null ||
       (rule?.on_limit ?? context.file.on_limit) !== undefined ||
-      [context.file, ...rules].some(({ charge }) => charge === 'all'),
+      chargesAll([context.file, ...rules]),
     fileLimits,
     limits: fileLimits,
     supplied: null,
@@ -258,7 +266,7 @@ function listLimits(
       isQuota: rule.quota_mode === true,
       warnsNear: source.warn_near === true,
       lockoutMs: Number.parseInt(source.block_for ?? '0', 10) * UNIT_MS.second,
-      chargesAll: levels.some(({ charge }) => charge === 'all'),
+      chargesAll: chargesAll(levels),
       onLimit: mergeOnLimit(file.on_limit, rule.on_limit),
       customer: null,
       inheritsRecord: records.some((record) => record.entries.length < entries.length),
@@ -473,7 +481,7 @@ function buildRequestLimit(
     isQuota: false,
     warnsNear: false,
     lockoutMs: getEnforcedLockoutMs(counterpart),
-    chargesAll: rules.length > 0 && [file, ...rules].some(({ charge }) => charge === 'all'),
+    chargesAll: rules.length > 0 && chargesAll([file, ...rules]),
     onLimit: mergeOnLimit(file.on_limit, rules.at(-1)?.on_limit),
     customer: null,
     inheritsRecord: false,

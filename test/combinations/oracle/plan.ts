@@ -227,7 +227,8 @@ function planCheck(call: Call, limit: Limit, { isMarked, ...known }: Known): Che
 
 function choosePolicy({ file, settings }: PlanContext, matches: readonly Match[]): Plan['policy'] {
   const isAtomic = matches.some(
-    ({ limits }) => limits.length > 1 || limits[0]?.kind === 'concurrent',
+    ({ limits, isAllOrNothing }) =>
+      isAllOrNothing || limits.length > 1 || limits[0]?.kind === 'concurrent',
   );
   if (isAtomic || file.charge === 'all_or_nothing') return 'all_or_nothing';
   return settings.STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT ? 'stop_when_over' : 'independent';

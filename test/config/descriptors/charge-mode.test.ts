@@ -50,11 +50,9 @@ describe('top-level charge', () => {
     expect(problems.at(-1)?.reference).toBe(`${CHOICES}, not ${shown}`);
   });
 
-  test('warns that all_or_nothing has no effect in a descriptor', () => {
+  test('is not set by all_or_nothing in a descriptor', () => {
     const text = `domain: d\ndescriptors:\n  - key: k\n    charge: all_or_nothing\n`;
-    expect(listProblems(text)).toEqual([
-      "4:13 descriptors[0].charge warning: 'charge' has no effect here: it belongs in the top level of the file",
-    ]);
+    expect(listProblems(text)).toEqual([]);
     expect(parseLimits('f', text).charge).toBeNull();
   });
 

@@ -43,13 +43,14 @@ const TWO_PASS = ['OK', 'OK', 'OVER_LIMIT'];
 test.each(Object.entries(WITH_FILES))(
   '%s: enforces limits from a ConfigMap',
   async (name, integrator) => {
-    const { REDIS_TYPE, RUNTIME_SUBDIRECTORY, STATSD_PORT } = integrator.env;
+    const { REDIS_TYPE, RUNTIME_SUBDIRECTORY, USE_STATSD } = integrator.env;
     const { port } = REDIS_TYPE === 'cluster' ? cluster : redis;
     const addresses = {
       REDIS_URL: `127.0.0.1:${port}`,
       // Keeps the integrators' counters separate.
       CACHE_KEY_PREFIX: `${name}:`,
-      ...(STATSD_PORT !== undefined && {
+      // Without an address, the default would reach whatever listens on this machine's port 8125.
+      ...(USE_STATSD !== 'false' && {
         STATSD_HOST: '127.0.0.1',
         STATSD_PORT: String(statsd.port),
       }),

@@ -23,6 +23,7 @@ export interface Setup {
 const SHARED_SETTINGS = {
   LOCAL_CACHE_SIZE_IN_BYTES: '1000000',
   QUOTA_PROMOTE_RATE: '1',
+  QUOTA_DATA_DIR: '{dir}/quota',
   IDEMPOTENCY_KEY_ENABLED: 'true',
   EVENTS_STREAM: 'events',
   METRICS_LIMITED_KEYS_MAX: '10',

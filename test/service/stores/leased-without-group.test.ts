@@ -26,7 +26,7 @@ test('commands show the count in Redis instead of pointing to /leases', async ()
 
 test('a single replica with QUOTA_DATA_DIR still leases', async () => {
   const { port: redisPort } = await startOwnRedis();
-  const env = { QUOTA_DATA_DIR: createLimitsDirectory(), QUOTA_TIMEOUT: '5s' };
+  const env = { QUOTA_DATA_DIR: createLimitsDirectory(), QUOTA_TIMEOUT: '1s' };
   const replica = await startReplica(LIMITS, { redisPort, env });
   await expect.poll(replica.metrics).toMatch(/^weir_quota_leader 1/m);
   expect(await replica.allowed('route=api', 12)).toBe(10);

@@ -154,7 +154,13 @@ describe('the warning about leased limits', () => {
 
   test.each([
     ['is logged when several workers count them in Redis', REDIS, 2, 'WORKERS is greater than 1'],
-    ['is logged when replicas share a Redis but have no peers', REDIS, 1, 'QUOTA_PEERS'],
+    ['is logged when Redis counts them for lack of peers', REDIS, 1, 'QUOTA_PEERS is unset'],
+    [
+      'is logged when a replica with Redis leases alone',
+      { ...REDIS, QUOTA_DATA_DIR: '/data' },
+      1,
+      'not shared',
+    ],
     ['is logged when the number of replicas is not set', threeVoters, 1, 'LOCAL_LIMITER_REPLICAS'],
     [
       'is not logged with a complete quota group',

@@ -36,6 +36,11 @@ test.each([
   ['a cut with a required key', '60/m -> required_keys: [org]; 59/m', 'altered'],
   ['a raise with a required key', '60/m -> required_keys: [org]; 90/m', 'observed'],
   ['a raise that counts rejections', `${ATOMIC}; 60/m -> 90/m`, 'observed'],
+  [
+    "a raise that counts a rule's rejections",
+    `${rule(60, `key: user, ${ATOMIC}`)} -> ${rule(90, 'key: user')}`,
+    'observed',
+  ],
   ['a raise with another customer key', '60/m -> customer_key: user; 90/m', 'observed'],
   ['another setting', '60/m -> 60/m quota: leased', 'observed'],
   ['a new rule', '-> 60/m', 'observed'],

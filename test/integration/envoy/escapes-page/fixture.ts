@@ -59,7 +59,11 @@ export async function startBypassFixture(envoyPath: string): Promise<BypassFixtu
   const nobody = await freePort();
   const xdsPort = await freePort();
   const [weir, lonely, secured, steered] = await Promise.all([
-    startService({ files: FILES, redisPort: redis.port, env: LONG_TIMEOUTS }),
+    startService({
+      files: FILES,
+      redisPort: redis.port,
+      env: { ...LONG_TIMEOUTS, QUOTA_DATA_DIR: '{dir}/quota' },
+    }),
     startService({
       files: { ...FILES, 'broken.yaml': 'domain: broken\ndescriptors: [' },
       env: {

@@ -246,7 +246,7 @@ const REDIS_SCENARIOS: Readonly<Record<string, Scenario>> = {
 
 const LEASE_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'The quota leader times out': { edge: 'leaderless', usedUpAt: 'leased' },
-  'Replicas lease without `QUOTA_PEERS`': {
+  'Replicas without `QUOTA_PEERS` lease, because they have `QUOTA_DATA_DIR` or no Redis': {
     edge: 'leasedToo',
     usedUpAt: 'leased',
   },
