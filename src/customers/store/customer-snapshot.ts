@@ -3,7 +3,6 @@
  * records.
  */
 
-import { join } from 'node:path';
 import {
   type Snapshot,
   SnapshotKeeper,
@@ -65,7 +64,7 @@ export class CustomerSnapshot {
    * that shares SNAPSHOT_DIR may have replaced it. Never rejects.
    */
   async setAside(copy: Copy): Promise<string> {
-    const directory = join(this.#options.directory, DISCARDED_DIRECTORY);
+    const directory = `${this.#options.directory}/${DISCARDED_DIRECTORY}`;
     const keeper = new SnapshotKeeper<Header>('customers', { ...this.#options, directory });
     await keeper.flush(toSnapshot(copy, []));
     return directory;

@@ -1,6 +1,6 @@
 /** `charge: all_or_nothing` on a descriptor, instead of the whole domain. */
 import { expect, test } from 'vitest';
-import { startReplica } from '../support/replica-pair.ts';
+import { startReplica } from '../../support/replica-pair.ts';
 
 const ONE = 'rate_limit: { unit: year, requests_per_unit: 1 }';
 const LIMITS = `domain: shop
