@@ -8,11 +8,11 @@ import {
   type LoadSample,
 } from './load-sample.ts';
 
-/** A shorter time without idling is a burst, or the backlog of a pause. */
+/** A shorter time without idling is a burst, or the backlog of a brief stall. */
 const ENTER_AFTER_MS: DurationMs = 60;
 /**
- * Applies instead if only a few calls are canceled, or if a long background task has run within this time. The backlog of
- * such a task's slow step drains by itself, with fewer losses than shedding would cause.
+ * Applies instead if only a few calls are canceled, after a pause, or if a long background task has run within this time.
+ * The backlog of a pause or of such a task's slow step drains by itself, with fewer losses than shedding would cause.
  */
 export const ENTER_IN_DOUBT_AFTER_MS: DurationMs = 500;
 /** A shorter lull may be temporary. */
@@ -28,7 +28,7 @@ export type Load =
 export const NORMAL: Load = { kind: 'normal' };
 export const OVERLOADED: Load = { kind: 'overloaded', calmSinceMs: null };
 
-/** `change` covers the time since the last step. `hasTask` is true after a long background task. */
+/** `change` covers the time since the last step. `hasTask` is true after a long background task or a pause. */
 export function stepLoad(
   load: Load,
   change: LoadSample,

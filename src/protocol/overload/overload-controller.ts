@@ -83,13 +83,13 @@ export class OverloadController {
     return this.isActive ? this.#lastTurnMs : 0;
   }
 
-  /** Call this periodically and before every socket read. */
-  poll(nowMs: MonotonicMs): void {
+  /** Call this periodically and before every socket read. The backlog of a pause drains like that of a long task. */
+  poll(nowMs: MonotonicMs, isAfterPause = false): void {
     const calls = this.counters.streamsOpened;
     this.#surges.observe(calls, nowMs);
     if (calls >= this.#nextSampleAtCalls && !this.isActive) {
       this.#nextSampleAtCalls = calls + SAMPLE_INTERVAL_CALLS;
-      if (this.#options.isEnabled) this.#step(nowMs);
+      if (this.#options.isEnabled) this.#step(nowMs, isAfterPause);
     }
     if (this.isMeasuring) this.meter.enterTurn(nowMs);
   }
@@ -122,7 +122,7 @@ export class OverloadController {
     this.#step(nowMs);
   };
 
-  #step(nowMs: MonotonicMs): void {
+  #step(nowMs: MonotonicMs, isAfterPause = false): void {
     if (nowMs - this.#totals.atMs < SAMPLE_INTERVAL_MS) return;
     const { hasLongTaskSince, onChange } = this.#options;
     const [before, earlier] = [this.#load, this.#totals];
@@ -137,7 +137,7 @@ export class OverloadController {
       cacheHits: this.shedder.cacheHits,
     };
     const change = (this.#change = subtractSample(this.#totals, earlier));
-    const hasTask = hasLongTaskSince(nowMs - ENTER_IN_DOUBT_AFTER_MS);
+    const hasTask = isAfterPause || hasLongTaskSince(nowMs - ENTER_IN_DOUBT_AFTER_MS);
     this.#load = stepLoad(before, change, hasTask, nowMs);
     if (before.kind === 'normal') this.meter.restart(nowMs);
     else if (before.kind === 'busy') {

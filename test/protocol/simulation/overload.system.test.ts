@@ -223,6 +223,23 @@ it('sheds nothing after a slow step of an import that has left no idle time', ()
   expect(wasOverloaded).toBe(false);
 });
 
+it('sheds nothing of the 10,000 calls that a pause leaves', () => {
+  const clients = [{ connections: 4, timeoutMs: 100, load: () => 0.1 }];
+  const scenario = { clients, storeMs: STORE_MS, pausesAtMs: [300], pauseMs: 2000 };
+  const { wasOverloaded, outcomes } = simulate({ ...scenario, durationMs: 3500 });
+  expect(outcomes[0]?.late).toBeGreaterThan(9000);
+  expect(wasOverloaded).toBe(false);
+});
+
+it('sheds a flood that begins during a pause', () => {
+  const clients = [
+    { connections: 4, timeoutMs: 20, load: (nowMs: number) => (nowMs < 2000 ? 0.05 : 2) },
+  ];
+  const scenario = { clients, storeMs: STORE_MS, pausesAtMs: [100], pauseMs: 2000 };
+  const { outcomes } = simulate({ ...scenario, measuredFromMs: 3200, durationMs: 3500 });
+  expect((outcomes[0]?.timely ?? 0) / 300 / CAPACITY_PER_MS).toBeGreaterThan(0.7);
+});
+
 it('ends the overload after a flood, although background work continues', () => {
   const load = (nowMs: number): number => (nowMs < 300 ? 4 : 0.2);
   const clients = [{ connections: 4, timeoutMs: 20, load }];
