@@ -22,6 +22,8 @@ test('compares with the baseline round by round', () => {
   expect(formatReport({ saturation: { weir, baseline, twin: baseline } })).toContain(
     '| Saturation | 1.10 (1.00 to 2.00) | 1.00 (1.00 to 1.00) |',
   );
+  const idle = { weir: [{ idlePercent: 0.42 }], baseline: [{ idlePercent: 0.4 }] };
+  expect(formatReport({ idle })).toContain('| Idle | 1.05');
 });
 
 test('reports the rate and the range of a surge', () => {

@@ -44,15 +44,14 @@ interface BacklogOptions {
   readonly keepsTimeouts: boolean;
 }
 
-/** Expects that no request is rejected, no slot is left, and the bills have the requests that Envoy served. */
+/** Expects that no request is rejected, no slot is left, and every call that Envoy sent is billed. */
 export async function sendThroughPauses({ pausesMs, ...options }: BacklogOptions): Promise<void> {
   const { envoy, service, startUpload, waitForFreeSlot, readBill } = await deploy(options);
-  let [served, sent] = [0, 0];
+  let sent = 0;
   const sendFor = async (ms: number): Promise<void> => {
     for (let sentMs = 0; sentMs < ms; sentMs += REQUEST_INTERVAL_MS) {
       const requests = TENANTS.map(async (tenant) => {
         expect((await envoy.get('/', { 'x-tenant-id': tenant })).status, tenant).toBe(200);
-        served += 1;
       });
       await Promise.all([...requests, pause(REQUEST_INTERVAL_MS)]);
     }
@@ -72,11 +71,12 @@ export async function sendThroughPauses({ pausesMs, ...options }: BacklogOptions
     // One of the calls released the slot.
     sent += (await envoy.stat(CALLS)) - callsBefore - 1;
   }
-  // A frozen replica completes no TLS handshake, so Envoy cannot send calls after it has closed the connection.
-  const expected = options.usesTls && options.keepsTimeouts ? sent : served;
+  // Envoy also serves a request whose call times out before a connection is ready, but Weir never sees that call. A
+  // frozen replica completes no TLS handshake.
+  expect(sent).toBeGreaterThan(0);
   const countBilled = async (): Promise<number> =>
     (await Promise.all(TENANTS.map(readBill))).reduce((sum, { allowed }) => sum + allowed, 0);
-  await expect.poll(countBilled).toBe(expected);
+  await expect.poll(countBilled).toBe(sent);
 }
 
 async function deploy({ envoyPath, usesTls, keepsTimeouts }: Omit<BacklogOptions, 'pausesMs'>) {
