@@ -1,5 +1,6 @@
 /**
- * Plays a steady client and an abuser through replaced replicas, a Redis outage and two further windows.
+ * Plays a steady client and an abuser through replaced replicas, a Redis outage and two further windows. The replicas
+ * divide the limit, as LOCAL_LIMITER_REPLICAS makes them.
  *
  * These cases are left out:
  * - Rejections during the outage, because each replica then has only a share of the limit, and an estimate of the count.
@@ -14,8 +15,9 @@ import { createWorld, sendRequest } from '../../limiter/world.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
 import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
+import { SharedStore } from '../siblings/simulated-fleet.ts';
 import { buildGuard } from './create-guard.ts';
-import { FailingStore, UNAVAILABLE } from './failing-store.ts';
+import { UNAVAILABLE } from './failing-store.ts';
 
 const WINDOW_MS = 60_000;
 const START = Date.UTC(2030, 0);
@@ -60,15 +62,6 @@ type Story = ReturnType<typeof generateStory> extends fc.Arbitrary<infer T> ? T 
 interface Hit {
   readonly at: number;
   heldBy: object | null;
-}
-
-/** Like Redis, this store finds a counter by its whole key, which is all that a replay sends. */
-class SharedStore extends FailingStore {
-  override charge(...[groups, listener]: Parameters<FailingStore['charge']>): void {
-    for (const { charges } of groups)
-      for (const charge of charges) Object.assign(charge, { scope: '', suffix: '' });
-    super.charge(groups, listener);
-  }
 }
 
 class Fleet {
