@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { buildLimits, PAIR, startFleet } from '../monitoring/real-fleet.ts';
-import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
+import { startAdminReplica } from '../support/admin-replica.ts';
 import { readCodeBlock } from '../support/docs/code-blocks.ts';
-import { sendUntilRejected } from '../support/docs/limits-page.ts';
+import { startReplicaPair } from '../support/replica-pair.ts';
 
 const ALONE = { LOCAL_LIMITER_REPLICAS: '1' };
 
@@ -37,40 +37,38 @@ test('upfront and reported costs leave the documented quota', async () => {
   }
 });
 
-test('one of three replicas allows the documented share during a Redis outage', {
-  tags: 'slow',
-}, async () => {
+const DAILY = 'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: day, requests_per_unit: 100 } }]';
+
+test('three replicas allow the documented requests during a Redis outage', { tags: 'slow' }, async () => {
   const rows = readRows('guides/high-availability.md');
+  const [before = 0, first = 0, rest = 0, total] = rows.map(([, allowed]) => Number(allowed));
+  const { a, b, redis, start } = await startReplicaPair(DAILY);
+  const c = await start();
+  await expect.poll(a.metrics).toContain('weir_store_replicas 3\n');
+  await a.send(`user=ann@${before}`);
+  for (const replica of [b, c]) await replica.send('user=ann@0');
+  await redis.stop();
+  expect(await a.allowed(`user=ann@${first}`, 1)).toBe(1);
+  await expect.poll(a.metrics).toContain('weir_sibling_batches_total{outcome="delivered"} 2\n');
+  expect(await b.allowed('user=ann', 100)).toBe(rest);
+  expect(before + first + rest).toBe(total);
+});
+
+test('LOCAL_LIMITER_REPLICAS=3 allows the documented share', { tags: 'slow' }, async () => {
+  const rows = readRows('reference/failure-handling.md');
   const [before = 0, share = 0, total] = rows.map(([, allowed]) => Number(allowed));
-  const rule = '{ key: user, rate_limit: { unit: day, requests_per_unit: 100 } }';
-  const redis = await startOwnRedis();
-  const replica = await startAdminReplica({
-    files: { 'shop.yaml': `domain: shop\ndescriptors: [${rule}]\n` },
-    redisPort: redis.port,
-    env: { LOCAL_LIMITER_REPLICAS: '3' },
-  });
-  expect(await replica.check('user', 'ann', before)).toBe(200);
-  await redis[Symbol.asyncDispose]();
-  const result = await sendUntilRejected(async () => (await replica.check('user', 'ann')) === 429);
-  expect(result).toBe(`${share} allowed, then rejected`);
+  const { a, b, redis } = await startReplicaPair(DAILY, { LOCAL_LIMITER_REPLICAS: '3' });
+  await expect.poll(a.metrics).toContain('weir_store_replicas 2\n');
+  await a.send(`user=ann@${before}`);
+  await b.send('user=ann@0');
+  await redis.stop();
+  expect(await a.allowed('user=ann', 100)).toBe(share);
+  expect(await a.metrics()).not.toContain('\nweir_sibling_batches_total');
+  expect(await b.allowed('user=ann', 100)).toBe(share);
   expect(before + 3 * share).toBe(total);
 });
 
-test('a replica allows half of a limit without its peer, or all of it with the documented setting', {
-  tags: 'slow',
-}, async () => {
-  for (const [env, allowed] of [
-    [{}, 5],
-    [ALONE, 10],
-  ] as const) {
-    await using fleet = await startFleet({ limits: buildLimits(10), replicas: PAIR, env });
-    await fleet.a.awaitMetric(/weir_store_replicas 2$/);
-    await fleet.server.kill();
-    expect(await fleet.a.send('user=ann', 12)).toBe(allowed);
-  }
-});
-
-test('with that setting, a request that ends on another replica keeps its slot', {
+test('with LOCAL_LIMITER_REPLICAS=1, a request that ends on another replica keeps its slot', {
   tags: 'slow',
 }, async () => {
   const limits =

@@ -38,8 +38,11 @@ test('each reports only itself, and keeps its whole limit during an outage', asy
     await expect.poll(metrics).toContain('\nweir_local_share_replicas 2\n');
 
   await redis.stop();
-  const allowed = await Promise.all([own, ownPeer].map((one) => one.allowed('user=ann', 150)));
-  expect(allowed).toEqual([50, 50]);
+  expect(await own.allowed('user=ann@70', 1)).toBe(1);
+  // The other deployment's replicas get no batch.
+  await expect.poll(own.metrics).toContain('weir_sibling_batches_total{outcome="delivered"} 1\n');
+  expect(await ownPeer.allowed('user=ann', 50)).toBe(30);
+  expect(await gateway.metrics()).toContain('\nweir_local_share_counters 0\n');
 });
 
 test("a mode and a customer of one deployment are no problem of the other's", async () => {

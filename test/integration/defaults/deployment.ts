@@ -40,6 +40,8 @@ export interface DeploymentOptions {
   readonly calledReplicas?: number;
   /** More variables, for every replica or by replica index. */
   readonly env?: Env | ((index: number) => Env);
+  /** The entry point of each replica. Defaults to this release. */
+  readonly main?: (index: number) => string | undefined;
   /** How long Envoy waits for a decision. Defaults to the 10 s of Istio's example. */
   readonly envoyTimeout?: string;
   /** The address at which Envoy calls the replicas. Defaults to 127.0.0.1. */
@@ -103,7 +105,7 @@ function spawnReplica(options: DeploymentOptions, index: number, ports: ServiceP
   const directory = new ServiceDirectory();
   directory.write('shop.yaml', options.limits);
   const child = new Child({
-    command: [process.execPath, ...listMissingV8Options(''), SERVICE_MAIN],
+    command: [process.execPath, ...listMissingV8Options(''), options.main?.(index) ?? SERVICE_MAIN],
     env: {
       NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
       LOG_LEVEL: 'info',

@@ -12,16 +12,26 @@ descriptors:
 `;
 
 describeWithReleased(PREVIOUS_RELEASE, 'replicas count each other', (main) => {
-  test('and each allows its share during an outage', async () => {
+  test('and only the previous release divides a limit during an outage', async () => {
     await using redis = await startRedis();
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: redis.port };
     const ADMIN_PORT = String(await freePort());
-    await using _ = await startService({ ...options, main, env: { ADMIN_PORT } });
+    await using previous = await startService({ ...options, main, env: { ADMIN_PORT } });
     await using workers = await startService({ ...options, env: { WORKERS: '2' } });
     const replica = await startReplica(LIMITS, { redisPort: redis.port });
     await expect.poll(replica.metrics).toContain('weir_local_share_replicas 3\n');
     await expect.poll(() => workers.metricSum('weir_local_share_replicas')).toBe(3);
+    await previous.waitForMetric('weir_local_share_replicas', 3);
     await redis.stop();
-    expect(await replica.allowed('user=ann', 15)).toBe(10);
+    expect(await replica.allowed('user=ann@20', 1)).toBe(1);
+    // Each worker gets a batch, and the previous release none.
+    await expect.poll(replica.metrics).toContain('batches_total{outcome="delivered"} 2\n');
+    expect(await replica.metrics()).toContain('batches_total{outcome="lost"} 0\n');
+    expect(await workers.check('shop', { user: 'ann' }, 10)).toBe(200);
+    await expect.poll(() => workers.metricSum('weir_sibling_batches_total', 'delivered')).toBe(2);
+    expect(await workers.check('shop', { user: 'ann' })).toBe(429);
+    expect(await replica.allowed('user=ann', 1)).toBe(0);
+    expect(await previous.check('shop', { user: 'ann' }, 10)).toBe(200);
+    expect(await previous.check('shop', { user: 'ann' })).toBe(429);
   });
 });
