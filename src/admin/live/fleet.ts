@@ -1,6 +1,6 @@
 /**
  * Decides which of the replicas on one Redis form a fleet: those that have a domain in common. Other deployments share
- * no counter with this replica, so its status and its share of a limit during an outage ignore them.
+ * no counter with this replica, so its status ignores them, and it sends them no hits during an outage.
  *
  * A replica announces its domains as a signature: their lowest hashes, concatenated as hex digits.
  */

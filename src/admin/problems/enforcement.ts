@@ -7,7 +7,7 @@ import { FAILURE_MODES, type FailureMode } from '../../core/verdict/failure-mode
 import type { ReplicaReport } from '../replica/live.ts';
 
 const EFFECTS: Readonly<Record<FailureMode, string>> = {
-  local: 'enforced approximately, with each replica allowing its share',
+  local: 'enforced approximately, in the memory of the replicas',
   open: 'not enforced, so requests are allowed',
   closed: 'failing closed, so requests are rejected',
   error: "returning errors, so Envoy's failure_mode_deny decides",

@@ -154,7 +154,7 @@ test('says which limits are still enforced during a Redis outage', { tags: 'slow
     '! without Redis, 1 limit is failing closed, so requests are rejected (mode closed). See docs/runbooks.md#redis',
     '! without Redis, 1 limit is not enforced, so requests are allowed (mode open). See docs/runbooks.md#redis',
     "! without Redis, 1 limit is returning errors, so Envoy's failure_mode_deny decides (mode error). See docs/runbooks.md#redis",
-    '! without Redis, 2 limits are enforced approximately, with each replica allowing its share (mode local). See docs/runbooks.md#redis',
+    '! without Redis, 2 limits are enforced approximately, in the memory of the replicas (mode local). See docs/runbooks.md#redis',
   ]);
 });
 
