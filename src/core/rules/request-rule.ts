@@ -105,7 +105,7 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
     quotaMode: false,
     replaces: [],
     countsRejected: counterpart?.countsRejected ?? false,
-    chargesAllOrNothing: counterpart?.chargesAllOrNothing ?? false,
+    chargesAllOrNothing: counterpart?.chargesAllOrNothing === true,
     costs: input.costs,
     options: inheritOptions(counterpart, sharesWindow),
     thresholds: null,
