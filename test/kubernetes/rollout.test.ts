@@ -1,6 +1,7 @@
 /**
  * Runs the Helm chart in a real Kubernetes cluster. No call may be lost during an upgrade, a rollback, an eviction or a
- * quota leader crash, and a rollout with a denied Redis user must stop. Run `npm run test:kubernetes` as root on Linux.
+ * quota leader crash, and a rollout must stop with a denied Redis user, an invalid limits file or no customer records.
+ * Run `npm run test:kubernetes` as root on Linux.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,6 +23,7 @@ import { CALLS_PER_SECOND } from './traffic.ts';
 const HOME = fileURLToPath(new URL('../../.cache/kubernetes', import.meta.url));
 const SCENARIO = fileURLToPath(new URL('./scenario.ts', import.meta.url));
 const INSTALLATION = fileURLToPath(new URL('./installation.ts', import.meta.url));
+const FAILURES = fileURLToPath(new URL('./failures.ts', import.meta.url));
 const GUIDE_IMAGE = `registry.example/weir:${packageJson.version}`;
 /** The first run builds Kubernetes. */
 const TEST_MS_MAX = 90 * 60_000;
@@ -129,6 +131,19 @@ test(
       expect(lost, name).toEqual({});
       expect(sent, name).toBeGreaterThan(CALLS_PER_SECOND);
     }
+  },
+  TEST_MS_MAX,
+);
+
+test(
+  'keeps limiting through an invalid file and a Redis outage, and finishes both rollouts after the repair',
+  async () => {
+    const results = await runScenario(FAILURES, [options, HELM], SCENARIO_MS_MAX);
+    expect(results).toMatchObject({
+      scaleDownAndRollOut: 'ok',
+      rollOutInvalidFile: 'ok',
+      rollOutWithoutRedis: { pinned: 95 },
+    });
   },
   TEST_MS_MAX,
 );

@@ -168,12 +168,12 @@ describe.skipIf(found === null)('the image', () => {
   );
 
   test(
-    'shares counters between two containers, even after the Redis address changes',
+    'shares counters between two containers, also during a Redis outage and after the Redis address changes',
     async () => {
       await installTools(CONTAINERS);
       const command = [process.execPath, TWO_WEIRS, IMAGE, REDIS];
       const printed = await runWithDocker(podman, command);
-      expect(printed.split('\n')).toEqual(['200 200 200 429', '200 200 200 429']);
+      expect(printed.split('\n')).toEqual(Array(3).fill('200 200 200 429'));
     },
     CONTAINER_MS_MAX,
   );

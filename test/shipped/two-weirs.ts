@@ -1,10 +1,10 @@
 /**
  * image.test.ts runs this script. It starts two Weir containers and a Redis, and prints the statuses of four
- * alternating requests, before and after the Redis address changes. `runWithDocker` removes the containers.
+ * requests: before Redis stops, during the outage, and after Redis has a new address. `runWithDocker` removes the containers.
  */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { pause } from '../support/child.ts';
+import { pause, until } from '../support/child.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 
 /** A subset of the testcontainers types, which are available only after installation. */
@@ -81,11 +81,30 @@ function startWeir(portOffset: number): Promise<Container> {
     .start();
 }
 
-async function send(weir: Container, user: string): Promise<number> {
-  const descriptors = [{ entries: [{ key: 'user', value: user }] }];
+const toUrl = (weir: Container, port: number, path: string): string =>
+  `http://${weir.getHost()}:${weir.getMappedPort(port)}/${path}`;
+
+function post(weir: Container, user: string, hitsAddend: number): Promise<Response> {
+  const descriptors = [{ entries: [{ key: 'user', value: user }], hitsAddend }];
   const body = JSON.stringify({ domain: 'basic', descriptors });
-  const url = `http://${weir.getHost()}:${weir.getMappedPort(8080)}/json`;
-  return (await fetch(url, { method: 'POST', body })).status;
+  return fetch(toUrl(weir, 8080, 'json'), { method: 'POST', body });
+}
+
+const send = async (weir: Container, user: string): Promise<number> =>
+  (await post(weir, user, 1)).status;
+
+/** Sends the whole limit to one container, and one more request to the other once it has heard of those hits. */
+async function sendPinned([pinned, other]: readonly [Container, Container]): Promise<string> {
+  // The first call to each container waits for Redis to fail.
+  await Promise.all([send(pinned, 'first'), send(other, 'first')]);
+  await ensureTimeInWindow(60, 20);
+  const codes = [await send(pinned, 'cat'), await send(pinned, 'cat'), await send(pinned, 'cat')];
+  // A zero-hit check counts nothing, and the response omits a remainder of 0.
+  await until(
+    async () => (await post(other, 'cat', 0)).text(),
+    (body) => !body.includes('limitRemaining'),
+  );
+  return [...codes, await send(other, 'cat')].join(' ');
 }
 
 /** Without shared counters, all four requests would be allowed. */
@@ -100,7 +119,14 @@ const redis = await startRedis();
 const weirs = await Promise.all(HOST_PORT_OFFSETS.map(startWeir));
 console.log(await sendAlternating(weirs, 'ann'));
 
+for (const weir of weirs)
+  await until(
+    async () => (await fetch(toUrl(weir, 6070, 'metrics'))).text(),
+    (page) => /^weir_store_replicas 2$/m.test(page),
+  );
 await redis.stop();
+console.log(await sendPinned(weirs as [Container, Container]));
+
 const next = await startRedis();
 const address = (container: Container): string => container.getIpAddress(network.getName());
 if (address(next) === address(redis)) throw new Error('Redis came back at its old address');

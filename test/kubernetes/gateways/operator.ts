@@ -13,12 +13,12 @@ const OUTPUT_BYTES_MAX = 2 ** 26;
 
 export interface OperatorOptions {
   /** The page that `follow` reads, relative to docs/. */
-  readonly guide: string;
+  readonly guide?: string;
   readonly kubeconfig: string;
   /** Directories to add to the PATH. */
   readonly path: readonly string[];
   /** The one text in the commands that the test cannot use, and its replacement. */
-  readonly replacement: readonly [string, string];
+  readonly replacement?: readonly [string, string];
 }
 
 export class Operator {
@@ -39,7 +39,13 @@ export class Operator {
 
   /** Returns stdout. Rejects with the output at the first command that fails. */
   run(script: string, input = ''): Promise<string> {
-    const args = ['-eo', 'pipefail', '-c', script.replaceAll(...this.#options.replacement)];
+    const { replacement } = this.#options;
+    const args = [
+      '-eo',
+      'pipefail',
+      '-c',
+      replacement ? script.replaceAll(...replacement) : script,
+    ];
     const options = {
       cwd: ROOT,
       env: this.#env,
@@ -57,7 +63,7 @@ export class Operator {
 
   /** Runs the guide's first code block that contains `text`. `setup` sets the variables that the guide asks for. */
   follow(text: string, setup = ''): Promise<string> {
-    return this.run(`${setup}\n${readCodeBlock(this.#options.guide, text)}`);
+    return this.run(`${setup}\n${readCodeBlock(this.#options.guide as string, text)}`);
   }
 
   /** Returns the status of each request, separated by spaces. */

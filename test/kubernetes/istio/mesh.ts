@@ -6,6 +6,7 @@ import { ensureTimeInWindow } from '../../support/window.ts';
 import { type Manifest, until } from '../cluster.ts';
 import { isReady } from '../dns.ts';
 import { Operator } from '../gateways/operator.ts';
+import { OUTAGE_LIMIT } from '../outage.ts';
 import type { Place } from './places.ts';
 import type { Programs } from './programs.ts';
 
@@ -13,6 +14,8 @@ export const HERE = 'test/kubernetes/istio';
 export const WEIR_PODS = 'app.kubernetes.io/component: server';
 /** Users whose name starts with this have a limit that no test reaches. */
 export const [TALLY_USER, TALLY_LIMIT] = ['tally', 1_000_000];
+/** Users whose name starts with this have OUTAGE_LIMIT per day. */
+export const OUTAGE_USER = 'outage';
 /** The sidecar's domain, and its limit per user and day. */
 export const [SIDECAR_DOMAIN, SIDECAR_LIMIT] = ['orders', 7];
 export const WEIR_FUNCTION = `weir() { '${process.execPath}' src/cli/weir.ts "$@" 2>&1; }`;
@@ -35,7 +38,10 @@ export function buildLimitsFiles(): Record<string, string> {
   const descriptors = [limitUser(SIDECAR_LIMIT), { key: 'route' }];
   // The headers describe the limit with the fewest requests left, which must be the tally's.
   delete limits.descriptors.find(({ value }: Resource) => value === 'api').rate_limit;
-  limits.descriptors.push({ ...limitUser(TALLY_LIMIT), value: `${TALLY_USER}*` });
+  limits.descriptors.push(
+    { ...limitUser(TALLY_LIMIT), value: `${TALLY_USER}*` },
+    { ...limitUser(OUTAGE_LIMIT), value: `${OUTAGE_USER}*` },
+  );
   return {
     'istio.yaml': stringify(limits),
     [`${SIDECAR_DOMAIN}.yaml`]: stringify({ domain: SIDECAR_DOMAIN, descriptors }),

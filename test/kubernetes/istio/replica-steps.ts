@@ -8,8 +8,15 @@ import { WEIR_IMAGE } from '../gateways/images.ts';
 import { GATEWAY_IP } from '../gateways/operator.ts';
 import { Tally, type TallyResult } from '../gateways/tally.ts';
 import {
+  ABUSER_PAUSE_MS,
+  expectReachableSiblings,
+  limitThroughOutage,
+  UNREACHABLE_NOTE,
+} from '../outage.ts';
+import {
   buildLimitsFiles,
   type Mesh,
+  OUTAGE_USER,
   REDIS_TIMEOUT,
   TALLY_LIMIT,
   TALLY_USER,
@@ -23,6 +30,14 @@ const SHOP = `http://${GATEWAY_IP}/`;
 const CALLS_IN_FLIGHT_MAX = 4;
 /** The time for which a tally runs before a crash, so that both replicas have connections. */
 const WARM_UP_MS = 3000;
+const STATUS = 'kubectl exec --namespace weir deployment/weir -- weir status || true';
+/** Prints how many requests were allowed. It runs in a replica's pod, because the gateway balances every call. */
+const SEND_PINNED = `const [value, count] = process.argv.slice(2);
+const body = JSON.stringify({ domain: 'istio', descriptors: [{ entries: [{ key: 'user', value }] }] });
+let allowed = 0;
+for (let index = 0; index < count; index++)
+  if ((await fetch('http://127.0.0.1:8080/json', { method: 'POST', body })).ok) allowed += 1;
+console.log(String(allowed));`;
 
 export async function followGuide(mesh: Mesh): Promise<{ allowed: number }> {
   assert.match(await mesh.follow('--show-labels'), /istio=ingressgateway/);
@@ -50,8 +65,7 @@ export async function editLimits(mesh: Mesh): Promise<void> {
   await mesh.apply({ apiVersion: 'v1', kind: 'ConfigMap', metadata, data: buildLimitsFiles() });
   await mesh.run('kubectl annotate pods --all --namespace weir edited=yes');
   await mesh.waitForLimit(SHOP, TALLY_LIMIT, TALLY_USER);
-  const status = 'kubectl exec --namespace weir deployment/weir -- weir status || true';
-  await until(async () => (await mesh.run(status)).startsWith('2 replicas, 1 rule set'));
+  await until(async () => (await mesh.run(STATUS)).startsWith('2 replicas, 1 rule set'));
 }
 
 async function runTally(change: () => Promise<unknown>): Promise<TallyResult> {
@@ -75,6 +89,50 @@ export function restartReplicas(mesh: Mesh): Promise<TallyResult> {
     mesh.run('kubectl rollout restart deployment/weir --namespace weir'),
   );
 }
+
+export function restartInMesh(mesh: Mesh): Promise<TallyResult> {
+  return expectReachableSiblings(
+    () => mesh.run(STATUS),
+    () => restartReplicas(mesh),
+  );
+}
+
+/** Stops and restarts the Redis Deployment with this name and label. */
+async function stopRedis(mesh: Mesh, namespace: string, name: string, label: string) {
+  const user = OUTAGE_USER + Date.now();
+  const [pod] = await mesh.listPods('weir', WEIR_PODS);
+  const node = `kubectl exec -i --namespace weir ${pod?.metadata.name} -- node --input-type=module -`;
+  const scale = async (replicas: number): Promise<void> => {
+    await mesh.run(
+      `kubectl scale deployment/${name} --namespace ${namespace} --replicas ${replicas}`,
+    );
+    await mesh.waitForPods(namespace, label, (pods) => pods.length === replicas);
+  };
+  const result = await limitThroughOutage({
+    sendPinned: async (count) =>
+      Number(await mesh.run(`${node} ${user}-pinned ${count}`, SEND_PINNED)),
+    sendSpread: async (count) => {
+      const statuses = await mesh.send(count, SHOP, user, `--rate ${1000 / ABUSER_PAUSE_MS}/s`);
+      return statuses.match(/200/g)?.length ?? 0;
+    },
+    stopRedis: () => scale(0),
+  });
+  await scale(1);
+  return result;
+}
+
+export async function stopRedisInMesh(mesh: Mesh): Promise<{ pinned: number; abuser: number }> {
+  const result = await stopRedis(mesh, 'shop', 'redis', 'app: redis');
+  // The following steps need exact counts.
+  for (const { status } of await mesh.listPods('weir', WEIR_PODS)) {
+    const readMetrics = async () => (await fetch(`http://${status.podIP}:9090/metrics`)).text();
+    await until(async () => /^weir_store_healthy\S* 1$/m.test(await readMetrics()));
+  }
+  return result;
+}
+
+export const stopKustomizedRedis = (mesh: Mesh): Promise<{ pinned: number; abuser: number }> =>
+  stopRedis(mesh, 'weir', 'weir-redis', 'app.kubernetes.io/component: redis');
 
 export async function crashReplica(mesh: Mesh): Promise<TallyResult & { retries: number }> {
   const readRetries = () => mesh.readMetric(INGRESS, toWeirMetric('upstream_rq_retry'));
@@ -153,4 +211,12 @@ export async function installKustomization(mesh: Mesh): Promise<{ allowed: numbe
   const allowed = await mesh.sendBatch(150, SHOP);
   assert.equal(allowed, 100);
   return { allowed };
+}
+
+/** Shows that a strict mesh needs this Service, and that `weir status` notices its absence. */
+export async function removeSiblingsService(mesh: Mesh): Promise<void> {
+  await mesh.run(`kubectl delete service weir-siblings --namespace weir
+    kubectl scale deployment/weir --namespace weir --replicas 3`);
+  await until(async () => UNREACHABLE_NOTE.test(await mesh.run(STATUS)));
+  await mesh.run('kubectl apply -k ~/overlay');
 }

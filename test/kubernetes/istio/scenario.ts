@@ -21,7 +21,11 @@ import {
   followGuide,
   installKustomization,
   joinMesh,
+  removeSiblingsService,
+  restartInMesh,
   restartReplicas,
+  stopKustomizedRedis,
+  stopRedisInMesh,
 } from './replica-steps.ts';
 
 const STEPS = {
@@ -31,7 +35,8 @@ const STEPS = {
   restartOutsideMesh: restartReplicas,
   crashOutsideMesh: crashReplica,
   joinMesh,
-  restartInMesh: restartReplicas,
+  restartInMesh,
+  stopRedisInMesh,
   crashInMesh: crashReplica,
   limitLogins,
   serveBrowser,
@@ -39,6 +44,8 @@ const STEPS = {
   limitSidecar,
   limitEverySidecar,
   installKustomization,
+  stopKustomizedRedis,
+  removeSiblingsService,
   compareIstioTask,
 };
 const LOGS = `kubectl logs --namespace weir --selector app.kubernetes.io/name=weir --prefix --tail=30
