@@ -37,9 +37,12 @@ test('upfront and reported costs leave the documented quota', async () => {
   }
 });
 
-const DAILY = 'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: day, requests_per_unit: 100 } }]';
+const DAILY =
+  'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: day, requests_per_unit: 100 } }]';
 
-test('three replicas allow the documented requests during a Redis outage', { tags: 'slow' }, async () => {
+test('three replicas allow the documented requests during a Redis outage', {
+  tags: 'slow',
+}, async () => {
   const rows = readRows('guides/high-availability.md');
   const [before = 0, first = 0, rest = 0, total] = rows.map(([, allowed]) => Number(allowed));
   const { a, b, redis, start } = await startReplicaPair(DAILY);

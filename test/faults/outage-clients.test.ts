@@ -22,7 +22,7 @@ import {
   measureAllowedPercent,
   runSteadyClients,
   WINDOW_MS,
-} from './outage-clients.ts';
+} from './fixtures/outage-clients.ts';
 import { isLong } from './profile.ts';
 import { RestartableRedis } from './restartable-redis.ts';
 
@@ -184,7 +184,8 @@ describeWithEnvoy('a Redis outage', (envoyPath) => {
     async (scenario) => {
       const deployed = await deploy(envoyPath, scenario);
       const { envoys, replicas } = deployed;
-      if (scenario.also === 'an earlier outage with many clients') await playEarlierOutage(deployed);
+      if (scenario.also === 'an earlier outage with many clients')
+        await playEarlierOutage(deployed);
       const outage = playOutage(deployed, scenario);
       const steady = await runSteadyClients(isLong ? envoys : {}, outage);
       const { failedAt, counted } = await outage;
@@ -206,12 +207,15 @@ describeWithEnvoy('a Redis outage', (envoyPath) => {
       const steadyHits = steady.flatMap(({ requests }) => requests).filter((one) => one.isAllowed);
       const served = 2 * 57 + steadyHits.length;
       // Calls in flight can be lost with an unreplicated write, or repeated by Envoy after their replica has died.
-      const isInexact = scenario.fault === 'a Sentinel failover' || scenario.also === 'a killed replica';
+      const isInexact =
+        scenario.fault === 'a Sentinel failover' || scenario.also === 'a killed replica';
       await expect
         .poll(async () => Math.abs((await readBilledHits(deployed)) - served))
         .toBeLessThanOrEqual(isInexact ? steady.length : 0);
       for (const user of Object.keys(envoys))
-        expect((await runJson(deployed, `counter get shop user=${user}`)).counters[0].used).toBe(57);
+        expect((await runJson(deployed, `counter get shop user=${user}`)).counters[0].used).toBe(
+          57,
+        );
     },
   );
 });

@@ -61,7 +61,14 @@ test(
     // The cases reach the handlers as well as each layer of rejection.
     const statuses = [200, 400, 403, 404, 405, 415, 429, 501].map((status) => `admin ${status}`);
     expect([...seen]).toEqual(
-      expect.arrayContaining([...statuses, 'http 200', 'http 400', 'http 403', 'debug 200', 'metrics 200']),
+      expect.arrayContaining([
+        ...statuses,
+        'http 200',
+        'http 400',
+        'http 403',
+        'debug 200',
+        'metrics 200',
+      ]),
     );
   },
   computeFuzzTimeoutMs(RUNS * 10),

@@ -90,7 +90,12 @@ test('hits of a window that has ended do not count in the next one', () => {
 test.each([
   ['while Redis serves every request', buildRule(10), 'user=ann', false],
   ['for a check without hits', buildRule(10), 'user=ann@0', true],
-  ['for a concurrency limit', '[{ key: user, concurrent: { requests: 5, expires: 1m } }]', 'user=ann', true],
+  [
+    'for a concurrency limit',
+    '[{ key: user, concurrent: { requests: 5, expires: 1m } }]',
+    'user=ann',
+    true,
+  ],
   ['for a very long key', buildRule(10), `user=${'a'.repeat(2048)}`, true],
 ])('nothing is sent %s', (_, rule, request, isOutage) => {
   using fleet = new SimulatedFleet(2, rule);

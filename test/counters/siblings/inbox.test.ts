@@ -95,24 +95,28 @@ function damage(valid: unknown): fc.Arbitrary<unknown> {
   );
 }
 
-testRounds('no sealed message throws or corrupts a count', { short: 200, long: 5000 }, (numRuns) => {
-  const sections = [null, BUCKET, { ...BUCKET, algorithm: 'sliding_window' }].map((meter) => ({
-    ...SECTION,
-    start: meter === null ? NOW : NOW - 200_000,
-    window: { ...WINDOW, meter },
-    changes: [['ann', 3, 5]],
-  }));
-  const { clock, store, inbox } = createInbox();
-  const results = new Set<boolean>();
-  const check = (section: unknown): void => {
-    clock.now += 2;
-    const text = JSON.stringify([{ sentAt: clock.now, sections: [section] }]);
-    results.add(inbox.receive(seal(text, inbox.key)));
-    for (const [, table] of store.listTables()) {
-      const count = table.get({ key: 'sann', scope: 's', suffix: 'ann' })?.count ?? 0;
-      expect(Number.isInteger(count) && count >= 0, `${count} after ${text}`).toBe(true);
-    }
-  };
-  fc.assert(fc.property(fc.oneof(...sections.map(damage)), check), { numRuns });
-  expect(results.size).toBe(2);
-});
+testRounds(
+  'no sealed message throws or corrupts a count',
+  { short: 200, long: 5000 },
+  (numRuns) => {
+    const sections = [null, BUCKET, { ...BUCKET, algorithm: 'sliding_window' }].map((meter) => ({
+      ...SECTION,
+      start: meter === null ? NOW : NOW - 200_000,
+      window: { ...WINDOW, meter },
+      changes: [['ann', 3, 5]],
+    }));
+    const { clock, store, inbox } = createInbox();
+    const results = new Set<boolean>();
+    const check = (section: unknown): void => {
+      clock.now += 2;
+      const text = JSON.stringify([{ sentAt: clock.now, sections: [section] }]);
+      results.add(inbox.receive(seal(text, inbox.key)));
+      for (const [, table] of store.listTables()) {
+        const count = table.get({ key: 'sann', scope: 's', suffix: 'ann' })?.count ?? 0;
+        expect(Number.isInteger(count) && count >= 0, `${count} after ${text}`).toBe(true);
+      }
+    };
+    fc.assert(fc.property(fc.oneof(...sections.map(damage)), check), { numRuns });
+    expect(results.size).toBe(2);
+  },
+);

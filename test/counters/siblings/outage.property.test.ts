@@ -39,7 +39,10 @@ async function play(algorithm: string, story: Story, client: Client, hasOutage: 
   const [outageAt, outageMs] = [story.outageAt * windowMs, story.outageLength * windowMs];
   const { percent, burst, reports } = client;
   const rate = `{ unit: ${unit}, requests_per_unit: ${limit}, algorithm: ${algorithm} }`;
-  using fleet = new SimulatedFleet(replicas, `[{ key: user, ${reports ? 'charge: all,' : ''} rate_limit: ${rate} }]`);
+  using fleet = new SimulatedFleet(
+    replicas,
+    `[{ key: user, ${reports ? 'charge: all,' : ''} rate_limit: ${rate} }]`,
+  );
   const gapMs = (windowMs * 100) / (limit * percent);
   const allowed: number[] = [];
   let calls = 0;

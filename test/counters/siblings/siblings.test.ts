@@ -102,7 +102,9 @@ test.each([
   },
 );
 
-test('lost hits are counted and logged once, and are not sent again', { tags: 'slow' }, async () => {
+test('lost hits are counted and logged once, and are not sent again', {
+  tags: 'slow',
+}, async () => {
   const { siblings, received, state, lines, list, hit } = await startPair();
   list(1, undefined, false);
   state.interceptor = respondWith(503);

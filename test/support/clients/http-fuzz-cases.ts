@@ -84,7 +84,8 @@ export function generateCase(seed: number): FuzzCase {
   const payload = isCompressed ? gzipSync(body) : body;
   const isChunked = pick(2) === 0;
   const verbs = ['GET', 'GET', 'GET', 'HEAD', 'PUT', 'OPTIONS'];
-  const isPost = path.includes('Service') || /^\/(?:json|siblings)$/.test(path) ? pick(12) > 0 : pick(4) === 0;
+  const isPost =
+    path.includes('Service') || /^\/(?:json|siblings)$/.test(path) ? pick(12) > 0 : pick(4) === 0;
   const head = formatHead(`${isPost ? 'POST' : choose(pick, verbs)} ${path}`, {
     'content-type': `application/${pick(8) === 0 ? choose(pick, [...VALID_TYPES, ...OTHER_TYPES]) : type}`,
     ...(isChunked ? { 'transfer-encoding': 'chunked' } : { 'content-length': payload.length }),
