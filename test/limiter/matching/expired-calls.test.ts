@@ -1,6 +1,6 @@
 /** What a call counts toward if its client canceled it while the process was paused. */
 import { expect, test } from 'vitest';
-import { runScenario, testScenarios } from './scenario.ts';
+import { runScenario, testScenarios } from '../scenario.ts';
 
 const LIMITS = `descriptors:
   - { key: fixed, rate_limit: { unit: minute, requests_per_unit: 2, block_for: 15m } }
