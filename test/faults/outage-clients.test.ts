@@ -16,8 +16,8 @@ import type { Service } from '../support/service.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import {
   addLogins,
-  countLostRequests,
   LIMITS,
+  listLostRequests,
   logIn,
   measureAllowedPercent,
   runSteadyClients,
@@ -191,12 +191,17 @@ describeWithEnvoy('a Redis outage', (envoyPath) => {
       const { failedAt, counted } = await outage;
 
       const innocents = steady.filter(({ percent }) => percent < 100);
-      const losses = innocents.map((client) => [client.name, countLostRequests(client)] as const);
+      const losses = innocents.flatMap((client) =>
+        listLostRequests(client).map(({ sentAt }) => `${client.name} at ${sentAt - failedAt} ms`),
+      );
+      const rejections = innocents.flatMap(({ requests }) =>
+        requests.filter((one) => !one.isAllowed),
+      ).length;
       const abusers = steady
         .filter(({ percent }) => percent > 100)
         .map((one) => [one.name, measureAllowedPercent(one, failedAt, OUTAGE_WINDOWS)] as const);
-      console.info(JSON.stringify({ scenario, counted, losses, abusers }));
-      expect(losses.filter(([, lost]) => lost > 0)).toEqual([]);
+      console.info(JSON.stringify({ scenario, counted, losses, rejections, abusers }));
+      expect(losses).toEqual([]);
       expect(abusers.filter(([, percent]) => percent > 115)).toEqual([]);
       for (const { allowed, typos, guesses } of counted) {
         expect({ allowed, typos }).toEqual({ allowed: 57, typos: 3 });
