@@ -97,7 +97,7 @@ test.each([
   expect(await service.stop('SIGTERM')).toEqual(exit);
 });
 
-test('a draining replica takes no share of a limit, and decides with its last count', async () => {
+test('a draining replica leaves the list, but still sends its hits during an outage', async () => {
   await using redis = await startRedis();
   const options = { files: FILES, redisPort: redis.port, env: { DRAIN_DELAY: '1h' } };
   await using staying = await startService(options);
@@ -111,14 +111,10 @@ test('a draining replica takes no share of a limit, and decides with its last co
   expect(await draining.get('metrics', '/metrics')).not.toMatch(/^weir_store_replicas /m);
 
   await redis.kill();
-  for (const [replica, share] of [
-    [staying, 100],
-    [draining, 50],
-  ] as const) {
-    expect(await replica.check('shop', { user: 'ann' }, share - 1)).toBe(200);
-    expect(await replica.check('shop', { user: 'ann' })).toBe(200);
-    expect(await replica.check('shop', { user: 'ann' })).toBe(429);
-  }
+  expect(await draining.check('shop', { user: 'ann' }, 99)).toBe(200);
+  await draining.waitForMetric('weir_sibling_batches_total{outcome="delivered"}', 1);
+  expect(await staying.check('shop', { user: 'ann' })).toBe(200);
+  expect(await staying.check('shop', { user: 'ann' })).toBe(429);
 });
 
 test('logs why a shutdown waits for Redis, and then obeys a second signal even under npm', async () => {

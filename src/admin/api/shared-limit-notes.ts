@@ -23,9 +23,10 @@ export function describeSharedLimits(
       !isSharedByAll(rule) &&
       applyLimitChange(rule, effect, 0).limit.capacity < rule.limit.capacity,
   )?.rule;
-  if (throttled === undefined) return [];
+  if (throttled === undefined || throttled.chargesAllOrNothing) return [];
   const [shared] = rules.rules
     .filter((rule) => !rule.unlimited && !rule.shadowMode && !hasSameKeys(rule, throttled))
+    .filter((rule) => !rule.chargesAllOrNothing)
     .filter((rule) => isSharedByAll(rule) || getUtilization(rule) >= 1)
     .sort((a, b) => getUtilization(b) - getUtilization(a));
   if (shared === undefined) return [];

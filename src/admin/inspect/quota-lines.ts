@@ -16,7 +16,7 @@ import type { QuotaGroup } from '../../quota/peers/group/quota-group.ts';
 /** Yields line by line, so that the caller can pause while it writes a full ledger of 131,072 shares. */
 export function* formatQuotaLines(group: QuotaGroup | null, now: MonotonicMs): Generator<string> {
   if (group?.status.isStarted !== true) {
-    yield 'not started: no limit has quota: leased, and QUOTA_PEERS is not set';
+    yield 'not started: no limit is leased, and QUOTA_PEERS is not set';
     return;
   }
   const { raft, failure, leader, session, leasedUntil, clock } = group.status;

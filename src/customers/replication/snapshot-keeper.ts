@@ -60,14 +60,20 @@ export class SnapshotKeeper<Header extends object> {
     return this.#hasLoadFailed;
   }
 
-  /** Calls `activate` only if the whole file is valid. Never rejects. */
+  /**
+   * Calls `activate` only if the whole file is valid. A file of another key prefix that `isBlank` has nothing to lose, so
+   * it counts as absent. Never rejects.
+   */
   async load(
     visit: (text: string) => void,
     activate: (header: Header) => Promise<void>,
+    isBlank: (header: Header) => boolean = () => false,
   ): Promise<void> {
     try {
       const header = await this.#file.read(visit);
-      if (header !== null) await activate(this.#checkHeader(header));
+      const isForeign = (header as { key?: unknown } | null)?.key !== this.#options.key;
+      if (header !== null && !(isForeign && isBlank(header as Header)))
+        await activate(this.#checkHeader(header));
       await this.#reportInvalidFile();
     } catch (error) {
       this.#hasLoadFailed = true;

@@ -46,6 +46,7 @@ export class CustomerSnapshot {
         await this.#replicator.seed({ records, vector, lost }, intents);
         this.isLoaded = true;
       },
+      ({ vector }) => JSON.stringify(vector) === '{}',
     );
   }
 

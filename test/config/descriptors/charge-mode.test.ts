@@ -52,7 +52,10 @@ describe('top-level charge', () => {
 
   test('is not set by all_or_nothing in a descriptor', () => {
     const text = `domain: d\ndescriptors:\n  - key: k\n    charge: all_or_nothing\n`;
-    expect(listProblems(text)).toEqual([]);
+    expect(listProblems(text)).toEqual([
+      expect.stringContaining('4:13 descriptors[0].charge warning: charge has no effect because'),
+    ]);
+    expect(listProblems(`${text}    descriptors: [{ key: a }]`)).toEqual([]);
     expect(parseLimits('f', text).charge).toBeNull();
   });
 

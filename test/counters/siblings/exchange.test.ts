@@ -162,3 +162,27 @@ test("after an outage, an abuser's token bucket is as empty as without it", asyn
   await fleet.recover();
   expect(fleet.allowed('user=eve', 60, [0], 0)).toBeLessThanOrEqual(3);
 });
+
+test('the replay leaves out hits that have drained from a bucket since a client moved', async () => {
+  const bucket = '{ unit: minute, requests_per_unit: 100, algorithm: token_bucket }';
+  using fleet = startOutage(2, `[{ key: user, rate_limit: ${bucket} }]`);
+  const allowed = [
+    fleet.allowed('user=ann', 80, [0], 1),
+    fleet.allowed('user=ann', 70, [1], 670),
+    fleet.allowed('user=ann', 1, [0], 670),
+  ];
+  await fleet.recover();
+  expect([...allowed, fleet.allowed('user=ann', 25, [0], 1)]).toEqual([80, 70, 1, 25]);
+});
+
+test('a steady client that speeds up in an outage gains under a third of a sliding window', () => {
+  const window = '{ unit: minute, requests_per_unit: 100, algorithm: sliding_window }';
+  const [inOutage = 0, usual = 0] = [true, false].map((isOutage) => {
+    using fleet = new SimulatedFleet(5, `[{ key: user, rate_limit: ${window} }]`);
+    fleet.allowed('user=eve', 270, [0, 1, 2, 3, 4], 667);
+    if (isOutage) fleet.fail();
+    fleet.advance(15_000);
+    return fleet.allowed('user=eve', 120, [0, 1, 2, 3, 4], 10);
+  });
+  expect(inOutage - usual).toBeLessThan(33);
+});

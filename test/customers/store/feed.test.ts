@@ -33,7 +33,7 @@ function createDirectory() {
   return { directory, path: join(directory, 'customer-limits.jsonl') };
 }
 
-async function startFeed(redis: RedisCaller, directory: string | null) {
+async function startFeed(redis: RedisCaller, directory: string | null, key = KEY) {
   const overrides = new ActiveOverrides({
     nearLimitRatio: 0.8,
     wallNow: Date.now,
@@ -42,7 +42,7 @@ async function startFeed(redis: RedisCaller, directory: string | null) {
   const health = new ReplicationHealth();
   const warnings: string[] = [];
   const feed = new CustomerLimitFeed({
-    key: KEY,
+    key,
     redis,
     overrides,
     snapshot: directory === null ? null : { directory, isReadOnly: false },
@@ -175,6 +175,17 @@ test('a replica that has neither seen a write nor read its snapshot leaves the f
   writeFileSync(path, 'garbage');
   await (await startFeed(caller, directory)).feed.stop();
   expect(readFileSync(path, 'utf8')).toBe('garbage');
+});
+
+test('a snapshot without records is no problem after a change of the key prefix', async () => {
+  const { caller } = connect((await startOwnRedis()).port);
+  const { directory, path } = createDirectory();
+  for (const key of ['first', 'second']) {
+    const { feed, health } = await startFeed(caller, directory, key);
+    await feed.stop();
+    expect(health.messages).toEqual([]);
+    expect(readFileSync(path, 'utf8')).toContain(key);
+  }
 });
 
 test('a snapshot that returns too late is set aside, also by two replicas that share it', {

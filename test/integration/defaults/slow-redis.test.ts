@@ -76,24 +76,19 @@ describeWithEnvoy('a Redis 14 ms away, with default settings', (envoyPath) => {
     };
   }
 
-  test('one of three replicas allows the whole limit, and names seconds when it can only guess', async () => {
+  test('one of three replicas allows the whole limit, also while Redis is frozen', async () => {
     await using fixture = await start({ replicas: 3, calledReplicas: 1 });
     await fixture.envoy.statuses(40, '/', { 'x-user': 'ann' });
     expect([fixture.application.served, await fixture.countFailedOpen()]).toEqual([30, 0]);
 
     await call(fixture.a, 'customer=spent', 100);
     fixture.redis.freeze();
-    await call(fixture.a, 'customer=big', 34);
-    const [big, spent] = [
-      await call(fixture.a, 'customer=big', 1),
-      await call(fixture.a, 'customer=spent', 1),
-    ];
-    expect(big).toMatchObject({
-      overallCode: 'OVER_LIMIT',
-      statuses: [{ durationUntilReset: '5s' }],
-    });
-    expect(spent.overallCode).toBe('OVER_LIMIT');
-    expect(Number.parseInt(spent.statuses[0]?.durationUntilReset ?? '', 10)).toBeGreaterThan(5);
+    expect((await call(fixture.a, 'customer=big', 100)).overallCode).toBe('OK');
+    for (const customer of ['big', 'spent']) {
+      const { overallCode, statuses } = await call(fixture.a, `customer=${customer}`, 1);
+      expect(overallCode).toBe('OVER_LIMIT');
+      expect(Number.parseInt(statuses[0]?.durationUntilReset ?? '', 10)).toBeGreaterThan(5);
+    }
   });
 
   test('stalls and a rolling restart under traffic lose no hit', async () => {

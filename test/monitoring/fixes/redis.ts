@@ -1,7 +1,6 @@
 /** Incidents in which Redis fails. */
 import { expect } from 'vitest';
 import { startRedis } from '../../support/redis/redis-server.ts';
-import { PAIR } from '../real-fleet.ts';
 import type { RealFix, Step } from './run-fix.ts';
 import { AMPLE, buildFile, CLIENTS } from './scene.ts';
 
@@ -51,30 +50,6 @@ export const REDIS_FIXES: readonly RealFix[] = [
     announced: ['WeirRedisForgot', 'WeirCountsLost'],
     repair: async ({ fleet, resources }) =>
       resources.use(await startRedis({ port: fleet.server.port })),
-  },
-  {
-    name: 'one node takes Redis and one of two replicas',
-    pages: DEGRADED,
-    follows: ['answers-degraded: If a replica has failed too'],
-    fleet: { ...FROZEN.fleet, replicas: PAIR },
-    envoy: { calledReplicas: 1 },
-    cause: async ({ fleet }) => {
-      await fleet.a.awaitMetric(/weir_local_share_replicas 2$/);
-      fleet.server.freeze();
-      await fleet.b.child?.stop('SIGKILL');
-    },
-    meanwhile: async ({ fleet, envoy }) => {
-      const send = async () => (await envoy.get('/', { 'x-user': 'ann' })).status;
-      expect(await fleet.a.send(`user=ann@${AMPLE / 2}`)).toBe(1);
-      expect(await send()).toBe(429);
-      await fleet.a.edit(withFailureMode('open'));
-      expect(await send()).toBe(200);
-    },
-    repair: async ({ fleet }) => {
-      fleet.server.thaw();
-      await fleet.restart(1);
-      await fleet.a.edit(buildFile());
-    },
   },
   {
     name: 'Redis is full',

@@ -1,12 +1,10 @@
 /** Checks the order of store layers against the diagram in docs/internals/architecture.md. */
-
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { NAME_BYTES_MAX } from '../../../src/core/rules/leased/bounds.ts';
 import type { CounterStore } from '../../../src/limiter/counter-store.ts';
-import { createLimitsDirectory } from '../../config/support.ts';
 import { group, sendGroups, type TestCharge } from '../../contract/charges.ts';
 import { until } from '../../support/child.ts';
 import { startOneNodeCluster } from '../../support/redis/one-node-cluster.ts';
@@ -25,9 +23,9 @@ const STORES = await importStores();
 const PATHS = Object.entries({
   memory: 'LeasedCounter MemoryCounter',
   'leased overflow': 'LeasedCounter CarriedHits MemoryCounter',
-  'single Redis': 'GuardedCounter LockoutsLast CircuitBreaker Proxied RedisCounter',
+  'single Redis': 'LeasedCounter GuardedCounter LockoutsLast CircuitBreaker Proxied RedisCounter',
   'Redis Cluster':
-    'GuardedCounter LockoutsLast CircuitBreaker RedisCluster CircuitBreaker RedisCounter',
+    'LeasedCounter GuardedCounter LockoutsLast CircuitBreaker RedisCluster CircuitBreaker RedisCounter',
   'all options':
     'LeasedCounter PrepaidCounter GuardedCounter LockoutsLast SplitCounter CircuitBreaker RedisCluster CircuitBreaker RedisCounter',
 }).map(([name, path]) => ({ name, path: path.split(' ').map((store) => `${store}Store`) }));
@@ -74,7 +72,6 @@ function buildEnv(name: string): Record<string, string> {
       REDIS_PERSECOND: 'true',
       REDIS_PERSECOND_URL: single,
       QUOTA_PROMOTE_RATE: '1000',
-      QUOTA_DATA_DIR: createLimitsDirectory(),
     },
   };
   const env = envs[name];

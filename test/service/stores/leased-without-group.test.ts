@@ -22,6 +22,7 @@ test('commands show the count in Redis instead of pointing to /leases', async ()
   await replica.allowed('route=api', 3);
   expect(await replica.counts('route=api')).toEqual([3]);
   expect(await replica.explain('route=api')).not.toMatch(/leased as|\/leases/);
+  expect(await replica.metrics()).toContain('\nweir_quota_started 0\n');
 });
 
 test('a single replica with QUOTA_DATA_DIR still leases', async () => {

@@ -49,7 +49,7 @@ describe('a service without peers', () => {
     await leasing.start();
     onTestFinished(() => leasing.stop());
     expect([...formatQuotaLines(leasing.group, performance.now())]).toEqual([
-      'not started: no limit has quota: leased, and QUOTA_PEERS is not set',
+      'not started: no limit is leased, and QUOTA_PEERS is not set',
     ]);
     // The leader metric is absent, so that no alert reports a missing leader.
     expect(await lines('weir_quota_started', 'weir_quota_leader')).toEqual([
