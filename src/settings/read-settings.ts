@@ -63,17 +63,11 @@ export function readSettings(
     const names = empty.map(({ name }) => name).join(', ');
     notes.push(`using the defaults for empty variables: ${names}`);
   }
-  const isMemoryImplied = !env.REDIS_URL && values.BACKEND_TYPE === '';
-  const redisSetting = REDIS_CONNECTION_SETTINGS.find((name) => env[name] && values[name]);
-  if (isMemoryImplied && redisSetting === undefined && env.REDIS_URL === '') {
-    warnings.push(
-      'REDIS_URL is empty: counters are in memory, so each replica allows the full limit',
-    );
-  }
   reportUnknownVariables(env, notes, warnings);
+  const isMemoryImplied = !env.REDIS_URL && values.BACKEND_TYPE === '';
+  const urlProblem = isMemoryImplied ? describeMissingRedisUrl(env, values) : null;
   // The remaining checks depend on the backend, and would describe counters in memory.
-  if (isMemoryImplied && redisSetting !== undefined)
-    return { problems: [...problems, describeMissingRedisUrl(redisSetting)], notes, warnings };
+  if (urlProblem !== null) return { problems: [...problems, urlProblem], notes, warnings };
   const settings = buildSettings({
     values: values as unknown as Values,
     isSet: (name) => (env[name] ?? '') !== '',
@@ -88,8 +82,15 @@ export function readSettings(
     : { settings: deepFreeze(settings), ...diagnostics };
 }
 
-function describeMissingRedisUrl(setting: string): string {
-  return `REDIS_URL must be set, because ${setting} is set. To count in memory, set BACKEND_TYPE=memory. To use envoyproxy/ratelimit's default socket, set BACKEND_TYPE=redis`;
+/** Returns null if nothing shows that the operator wants a Redis. */
+function describeMissingRedisUrl(env: Environment, values: Record<string, Value>): string | null {
+  const fix = 'To count in memory, set BACKEND_TYPE=memory';
+  const setting =
+    REDIS_CONNECTION_SETTINGS.find((name) => env[name] && values[name]) ??
+    Object.keys(env).find((name) => env[name] && findClosestSetting(name) === 'REDIS_URL');
+  if (setting !== undefined)
+    return `REDIS_URL must be set, because ${escapeInvisible(setting)} is set. ${fix}. To use envoyproxy/ratelimit's default socket, set BACKEND_TYPE=redis`;
+  return env.REDIS_URL === '' ? `REDIS_URL is empty: set it to the address of Redis. ${fix}` : null;
 }
 
 /**

@@ -11,6 +11,7 @@ test.each<[string, Environment]>([
   ['REDIS_AUTH_FILE', { REDIS_AUTH_FILE: '/secret' }],
   ['REDIS_TYPE', { REDIS_TYPE: 'single' }],
   ['REDIS_TLS', { REDIS_TLS: 'true' }],
+  ['REDIS_ULR', { REDIS_ULR: 'redis:6379' }],
 ])('%s without REDIS_URL is refused, with no note about memory: %j', (name, env) => {
   const { notes, warnings, ...result } = readSettings(env);
   expect(result).toEqual({
@@ -21,7 +22,7 @@ test.each<[string, Environment]>([
 
 test.each<Environment>([
   {},
-  { REDIS_URL: '' },
+  { REDIS_URL: '', BACKEND_TYPE: 'memory' },
   { REDIS_TLS: 'false', REDIS_AUTH: '', REDIS_TYPE: '' },
   { BACKEND_TYPE: 'memory', REDIS_AUTH: 'secret', REDIS_SOCKET_TYPE: 'tcp', REDIS_TLS: 'true' },
   { REDIS_PORT: 'tcp://192.0.2.1:6379', REDIS_SERVICE_HOST: '192.0.2.1' },

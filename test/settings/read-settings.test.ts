@@ -55,9 +55,11 @@ describe('an empty environment', () => {
     );
   });
 
-  it('warns about an empty REDIS_URL unless BACKEND_TYPE is memory', () => {
+  it('refuses an empty REDIS_URL unless BACKEND_TYPE is memory', () => {
     const warnings = (env: Record<string, string>) => readSettings(env).warnings;
-    expect(warnings({ REDIS_URL: '' })).toEqual([expect.stringMatching(/^REDIS_URL .* in memory/)]);
+    expect(readProblems({ REDIS_URL: '' })).toEqual([
+      expect.stringMatching(/^REDIS_URL is empty.* BACKEND_TYPE=memory$/),
+    ]);
     expect(warnings({ REDIS_URL: '', BACKEND_TYPE: 'memory' })).toEqual([]);
     expect(warnings({})).toEqual([]);
   });
@@ -286,8 +288,9 @@ describe('notes', () => {
   });
 
   it('become warnings for misspelled names, up to 20', () => {
-    expect(readSettings({ REDIS_ULR: 'r:1', LOG_LEVLE: 'INFO' })).toMatchObject({
-      notes: readSettings({}).notes,
+    const memory = { BACKEND_TYPE: 'memory' };
+    expect(readSettings({ ...memory, REDIS_ULR: 'r:1', LOG_LEVLE: 'INFO' })).toMatchObject({
+      notes: readSettings(memory).notes,
       warnings: [
         'REDIS_ULR is not a setting: did you mean REDIS_URL?',
         'LOG_LEVLE is not a setting: did you mean LOG_LEVEL?',
