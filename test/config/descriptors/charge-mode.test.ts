@@ -55,7 +55,9 @@ describe('top-level charge', () => {
     expect(listProblems(text)).toEqual([
       expect.stringContaining('4:13 descriptors[0].charge warning: charge has no effect because'),
     ]);
-    expect(listProblems(`${text}    descriptors: [{ key: a }]`)).toEqual([]);
+    expect(
+      listProblems(`${text}    descriptors: [{ key: a, rate_limit: { unlimited: true } }]`),
+    ).toEqual([]);
     expect(parseLimits('f', text).charge).toBeNull();
   });
 
