@@ -15,7 +15,7 @@ export function createSiblingLog(logger: Logger): (failure: SiblingFailure) => v
     logger.warn(`cannot send hits to another replica: ${CONSEQUENCE}`, {
       replica: formatAddress(failure),
       error: failure.reason,
-      fix: `if that replica is running, ${describeFix(failure)}`,
+      fix: `unless that replica or its worker has stopped or restarted, ${describeFix(failure)}`,
       leftOut: line.leftOut,
     });
   };

@@ -48,9 +48,9 @@ test.each([
   [{ HOST: '::' }, ['fe80::1', '2001:db8::1'], '2001:db8::1'],
   [{}, ['fe80::1'], '127.0.0.1'],
   [{ HOST: '192.0.2.2' }, ['192.0.2.1', '192.0.2.2'], '192.0.2.2'],
-  [{ HOST: 'localhost' }, ['192.0.2.1'], undefined],
+  [{ HOST: 'localhost' }, ['192.0.2.1'], expect.stringMatching(/^(?:127\.0\.0\.1|::1)$/)],
   [{ PORT: '0' }, ['192.0.2.1'], undefined],
-])('with %j and the addresses %j, a replica publishes %s', (env, addresses, host) => {
+])('with %j and the addresses %j, a replica publishes %s', async (env, addresses, host) => {
   const eth0 = addresses.map((address) => ({
     address,
     family: address.includes(':') ? 'IPv6' : 'IPv4',
@@ -58,6 +58,6 @@ test.each([
   }));
   const lo = [{ address: '127.0.0.1', family: 'IPv4', internal: true }];
   const listInterfaces = (() => ({ lo, eth0 })) as unknown as typeof networkInterfaces;
-  const text = formatOwnContact(parseTestSettings(env), CONTACT, listInterfaces);
-  expect(parseContact(text)?.host).toBe(host);
+  const text = await formatOwnContact(parseTestSettings(env), CONTACT, listInterfaces);
+  expect(parseContact(text)?.host).toEqual(host);
 });

@@ -186,3 +186,25 @@ test('a steady client that speeds up in an outage gains under a third of a slidi
   });
   expect(inOutage - usual).toBeLessThan(33);
 });
+
+test.each([
+  ['the replica', 0, false],
+  ['its sibling', 1, false],
+  ['Redis after the replay', 1, true],
+])(
+  'in %s, the hits of a call that timed out expire a window after they arrived',
+  async (_, route, isReplayed) => {
+    const window = '{ unit: second, requests_per_unit: 10, algorithm: sliding_window }';
+    using fleet = startOutage(2, `[{ key: user, rate_limit: ${window} }]`);
+    fleet.redis.failsFor = () => {
+      fleet.elapsedMs += 250;
+      return true;
+    };
+    expect(fleet.send(0, 'user=ann@10')).toBe(true);
+    fleet.redis.failsFor = () => true;
+    if (isReplayed) await fleet.recover();
+    fleet.advanceTo(1049);
+    expect(fleet.allowed('user=ann@10', 1, [route], 1)).toBe(0);
+    expect(fleet.send(route, 'user=ann@10')).toBe(true);
+  },
+);

@@ -46,7 +46,7 @@ async function startPair() {
   };
   const hit = (key = 'ann'): void => {
     const reading = { ...charge({ key, rule: { tally: null! } }), before: 0, appliedHits: 1 };
-    sender.siblings.share(reading, false);
+    sender.siblings.share(reading, false, Date.now());
   };
   return { ...sender, received: receiver.store, state, address, list, hit };
 }
