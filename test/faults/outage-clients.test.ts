@@ -5,7 +5,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { buildCluster, startDeployment } from '../integration/defaults/deployment.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
-import { pause } from '../support/child.ts';
+import { pause, until } from '../support/child.ts';
 import { freePort } from '../support/free-ports.ts';
 import { describeWithEnvoy } from '../support/programs.ts';
 import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
@@ -217,10 +217,12 @@ describeWithEnvoy('a Redis outage', (envoyPath) => {
       await expect
         .poll(async () => Math.abs((await readBilledHits(deployed)) - served))
         .toBeLessThanOrEqual(isInexact ? steady.length : 0);
-      for (const user of Object.keys(envoys))
-        expect((await runJson(deployed, `counter get shop user=${user}`)).counters[0].used).toBe(
-          57,
-        );
+      for (const user of Object.keys(envoys)) {
+        const read = async () =>
+          (await runJson(deployed, `counter get shop user=${user}`)).counters[0];
+        // The count is unknown until the circuit breaker has closed.
+        expect((await until(read, ({ unknown }) => !unknown)).used).toBe(57);
+      }
     },
   );
 });
