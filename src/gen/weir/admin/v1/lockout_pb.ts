@@ -8,7 +8,7 @@ import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegen
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
-import type { Target } from "./admin_pb.ts";
+import type { NextRequest, Target } from "./admin_pb.ts";
 import { file_weir_admin_v1_admin } from "./admin_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/lockout.proto.
  */
 export const file_weir_admin_v1_lockout: GenFile = /*@__PURE__*/
-  fileDesc("Cht3ZWlyL2FkbWluL3YxL2xvY2tvdXQucHJvdG8SDXdlaXIuYWRtaW4udjEiUAoTTGlzdExvY2tvdXRzUmVxdWVzdBIlCgZ0YXJnZXQYASABKAsyFS53ZWlyLmFkbWluLnYxLlRhcmdldBISCgpwYWdlX3Rva2VuGAIgASgJImoKFExpc3RMb2Nrb3V0c1Jlc3BvbnNlEigKCGxvY2tvdXRzGAEgAygLMhYud2Vpci5hZG1pbi52MS5Mb2Nrb3V0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIPCgdza2lwcGVkGAMgASgNIqgBChNMaWZ0TG9ja291dHNSZXF1ZXN0EiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0EgsKA2FsbBgCIAEoCBIWCg5yZXNldF9jb3VudGVycxgDIAEoCBIKCgJieRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFQoNdmFsaWRhdGVfb25seRgGIAEoCBISCgpwYWdlX3Rva2VuGAcgASgJIqABChRMaWZ0TG9ja291dHNSZXNwb25zZRImCgZsaWZ0ZWQYASADKAsyFi53ZWlyLmFkbWluLnYxLkxvY2tvdXQSJAoEa2VwdBgCIAMoCzIWLndlaXIuYWRtaW4udjEuTG9ja291dBIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkSDwoHc2tpcHBlZBgEIAEoDRIQCgh3YXJuaW5ncxgFIAMoCSKfAQoHTG9ja291dBISCgpkZXNjcmlwdG9yGAEgASgJEgwKBHJ1bGUYAiABKAkSKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHVzZWQYBCABKAESEAoIY2FwYWNpdHkYBSABKAESEQoJaXNfc2hhZG93GAYgASgIEhQKDGRpc3BsYXlfbmFtZRgHIAEoCTLCAQoOTG9ja291dFNlcnZpY2USVwoMTGlzdExvY2tvdXRzEiIud2Vpci5hZG1pbi52MS5MaXN0TG9ja291dHNSZXF1ZXN0GiMud2Vpci5hZG1pbi52MS5MaXN0TG9ja291dHNSZXNwb25zZRJXCgxMaWZ0TG9ja291dHMSIi53ZWlyLmFkbWluLnYxLkxpZnRMb2Nrb3V0c1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpZnRMb2Nrb3V0c1Jlc3BvbnNlYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_admin_v1_admin]);
+  fileDesc("Cht3ZWlyL2FkbWluL3YxL2xvY2tvdXQucHJvdG8SDXdlaXIuYWRtaW4udjEiUAoTTGlzdExvY2tvdXRzUmVxdWVzdBIlCgZ0YXJnZXQYASABKAsyFS53ZWlyLmFkbWluLnYxLlRhcmdldBISCgpwYWdlX3Rva2VuGAIgASgJImoKFExpc3RMb2Nrb3V0c1Jlc3BvbnNlEigKCGxvY2tvdXRzGAEgAygLMhYud2Vpci5hZG1pbi52MS5Mb2Nrb3V0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIPCgdza2lwcGVkGAMgASgNIqgBChNMaWZ0TG9ja291dHNSZXF1ZXN0EiUKBnRhcmdldBgBIAEoCzIVLndlaXIuYWRtaW4udjEuVGFyZ2V0EgsKA2FsbBgCIAEoCBIWCg5yZXNldF9jb3VudGVycxgDIAEoCBIKCgJieRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFQoNdmFsaWRhdGVfb25seRgGIAEoCBISCgpwYWdlX3Rva2VuGAcgASgJItMBChRMaWZ0TG9ja291dHNSZXNwb25zZRImCgZsaWZ0ZWQYASADKAsyFi53ZWlyLmFkbWluLnYxLkxvY2tvdXQSJAoEa2VwdBgCIAMoCzIWLndlaXIuYWRtaW4udjEuTG9ja291dBIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkSDwoHc2tpcHBlZBgEIAEoDRIQCgh3YXJuaW5ncxgFIAMoCRIxCg1uZXh0X3JlcXVlc3RzGAYgAygLMhoud2Vpci5hZG1pbi52MS5OZXh0UmVxdWVzdCKfAQoHTG9ja291dBISCgpkZXNjcmlwdG9yGAEgASgJEgwKBHJ1bGUYAiABKAkSKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHVzZWQYBCABKAESEAoIY2FwYWNpdHkYBSABKAESEQoJaXNfc2hhZG93GAYgASgIEhQKDGRpc3BsYXlfbmFtZRgHIAEoCTLCAQoOTG9ja291dFNlcnZpY2USVwoMTGlzdExvY2tvdXRzEiIud2Vpci5hZG1pbi52MS5MaXN0TG9ja291dHNSZXF1ZXN0GiMud2Vpci5hZG1pbi52MS5MaXN0TG9ja291dHNSZXNwb25zZRJXCgxMaWZ0TG9ja291dHMSIi53ZWlyLmFkbWluLnYxLkxpZnRMb2Nrb3V0c1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpZnRMb2Nrb3V0c1Jlc3BvbnNlYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_admin_v1_admin]);
 
 /**
  * @generated from message weir.admin.v1.ListLockoutsRequest
@@ -175,6 +175,13 @@ export type LiftLockoutsResponse = Message<"weir.admin.v1.LiftLockoutsResponse">
    * @generated from field: repeated string warnings = 5;
    */
   warnings: string[];
+
+  /**
+   * As in GetCountersResponse, after the change. Empty with `all`.
+   *
+   * @generated from field: repeated weir.admin.v1.NextRequest next_requests = 6;
+   */
+  nextRequests: NextRequest[];
 };
 
 /**
