@@ -33,11 +33,6 @@ export interface DomainOverride {
     ignoresBlock: boolean,
   ): boolean;
   /**
-   * Names the values of the customer's record that set the limit of `check`, such as a plan and a top-up. The list is
-   * empty if the limits file or an override applies instead. Call this before `applyLimits`.
-   */
-  describeCustomerValues(check: Check, rules: DomainRules, entries: readonly Entry[]): string[];
-  /**
    * `check` has a request-supplied limit, and `counterpart` has the corresponding limit from the limits file. If
    * `counterpart` has a `--scale` override, or the same window and a top-up, this applies them to `check`.
    */

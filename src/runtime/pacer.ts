@@ -76,3 +76,20 @@ function resumeNext(): void {
   turnWaiters.shift()?.();
   if (turnWaiters.length > 0) scheduleStep(resumeNext);
 }
+
+/** Each item may cost hundreds of store calls, as a client does whose billing day must be inferred. */
+const BATCH_SIZE = 20;
+
+/** Like `Promise.all` over `items.map`, with a bounded number of calls at once. */
+export async function mapInBatches<Item, Result>(
+  items: readonly Item[],
+  map: (item: Item, index: number) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let start = 0; start < items.length; start += BATCH_SIZE) {
+    if (start > 0) await pace();
+    const batch = items.slice(start, start + BATCH_SIZE);
+    results.push(...(await Promise.all(batch.map((item, index) => map(item, start + index)))));
+  }
+  return results;
+}

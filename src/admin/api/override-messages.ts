@@ -7,11 +7,13 @@ import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import {
   findTargetedLimits,
+  isBlock,
   type LimitTarget,
   type TargetedLimit,
 } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
+import type { ActiveOverrides } from '../../customers/overrides/active-overrides.ts';
 import type { Override, OverrideAuthor } from '../../customers/overrides/override-set.ts';
 import { findAffectedRules } from '../../customers/overrides/override-set.ts';
 import {
@@ -20,9 +22,11 @@ import {
 } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { type Change, ENTRIES_PER_REQUEST_MAX } from './history.ts';
 
+/** With `active`, the message says whether the override is outranked. */
 export function toOverrideMessage(
   { domain, except = [], what: effect, untilMs, by, reason }: Override,
   rules: DomainRules | undefined,
+  active?: ActiveOverrides,
 ): OverrideMessage {
   const limitTarget = effect.kind === 'force' ? {} : effect;
   const { rule = '', descriptor = [] } = limitTarget as Partial<LimitTarget>;
@@ -35,7 +39,23 @@ export function toOverrideMessage(
     until: timestampFromMs(untilMs),
     by,
     reason,
+    isOutranked:
+      active !== undefined && rules?.domain === domain && isOutranked(effect, rules, active),
   });
+}
+
+function isOutranked(
+  effect: Override['what'],
+  rules: DomainRules,
+  active: ActiveOverrides,
+): boolean {
+  if (effect.kind === 'force' || isBlock(effect)) return false;
+  const limits = findFiniteLimits(rules, effect).map((limit) =>
+    active.resolveLimit(rules, limit, effect.descriptor),
+  );
+  return (
+    limits.length > 0 && limits.every(({ change, isBlocked }) => isBlocked || change !== effect)
+  );
 }
 
 /** Returns '' if the override names no limit, and the stored name if that limit no longer exists. */
@@ -109,7 +129,7 @@ function toHistoryTarget(
 }
 
 /** Returns text such as `limit 5000/hour until 2026-03-15T10:00:00Z`. */
-function formatOverride(
+export function formatOverride(
   { what: effect, untilMs }: Override,
   rules: DomainRules | undefined,
 ): string {

@@ -11,7 +11,7 @@ import { findFiniteLimits } from './override-messages.ts';
 
 /** Names the fullest limit of another descriptor that is shared by all clients, or that was recently exhausted. */
 export function describeSharedLimits(
-  context: Pick<AdminContext, 'ruleSource' | 'stopsIncrementWhenOver'>,
+  context: Pick<AdminContext, 'ruleSource' | 'stopsIncrementWhenOver' | 'isConsole'>,
   domain: string,
   effect: Exclude<Override['what'], { kind: 'force' }>,
 ): string[] {
@@ -30,7 +30,7 @@ export function describeSharedLimits(
     .sort((a, b) => getUtilization(b) - getUtilization(a));
   if (shared === undefined) return [];
   return [
-    `the client's rejected requests still use up the other limits that they match, such as ${formatLimitName(shared)}: to prevent that, add charge: all_or_nothing to the limits file, or use weir customer block`,
+    `the client's rejected requests still use up the other limits that they match, such as ${formatLimitName(shared)}: to prevent that, add charge: all_or_nothing to the limits file, or ${context.isConsole ? 'choose Block' : 'use weir customer block'}`,
   ];
 }
 

@@ -21,21 +21,30 @@ import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { shortenNames } from '../../core/short-names.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
+import {
+  amountAppliesTo,
+  type CustomerRecord,
+  findPlanRequests,
+  sumTopUps,
+} from '../../customers/records/customer-record.ts';
 import type { Limiter } from '../../limiter/limiter.ts';
-import type { OverrideSource } from '../../limiter/override-source.ts';
-import type { RequestLimitLog } from '../../limiter/request-limits.ts';
-import { RULES_MISSING, type RuleSource } from '../../limiter/rule-source.ts';
+import { RULES_MISSING } from '../../limiter/rule-source.ts';
+import type { Verdict } from '../replica/next-request.ts';
 import type { ExplainFormat, TextResult } from '../replica/replica.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
 import { chargeCheck, type DescriptorChecks, findDescriptorChecks } from './descriptor-checks.ts';
 import { expandEntries } from './expand-names.ts';
+import type { CounterSources } from './inspect-counters.ts';
+import { decide } from './next-request.ts';
 import { type LockoutSources, readLockout } from './read-lockout.ts';
+import { ReadOnlyStore, Reads } from './read-only-store.ts';
 
-export interface ExplainDependencies extends LockoutSources {
-  readonly rules: Pick<RuleSource, 'current'>;
-  readonly overrides: OverrideSource;
-  readonly requestLimits: Pick<RequestLimitLog, 'find'>;
+export interface ExplainDependencies extends CounterSources {
   readonly limiter: Pick<Limiter, 'findInferenceEnd'>;
+}
+
+interface Found extends DescriptorChecks {
+  readonly record: CustomerRecord | undefined;
 }
 
 /** `text` is `key=value,key=value`. */
@@ -69,12 +78,19 @@ export async function explainDescriptor(
     deps.store,
   );
   const explanation = await addInferredCosts(domain, explainMatch(rules, descriptor), deps);
-  const found = await findDescriptorChecks(rules, descriptor, override, requestLimits);
+  const record = overrides.customerLimits
+    .get(domain)
+    ?.find(descriptor.entries, rules.customerKey)?.record;
+  const found = {
+    ...(await findDescriptorChecks(rules, descriptor, override, requestLimits)),
+    record,
+  };
   const read = (checks: readonly Check[]): Promise<(CounterState | null)[]> =>
     Promise.all(checks.map((check) => readCount(check, deps)));
-  const [counts, requestLimitCounts] = await Promise.all([
+  const [counts, requestLimitCounts, { cause }] = await Promise.all([
     read(found.fromFile),
     read(found.areRequestLimitsIgnored ? [] : found.fromRequests),
+    decide(rules, descriptor, { ...deps, store: new ReadOnlyStore(new Reads(deps.store)) }),
   ]);
   if (format === 'json') {
     const object = buildJson(explanation, counts, requestLimitCounts, found);
@@ -82,7 +98,7 @@ export async function explainDescriptor(
     return { status: 200, lines: JSON.stringify(object, null, 2).split('\n').map(escapeInvisible) };
   }
   const lines = [
-    ...describeEffectiveLimits(found, override?.forced ?? null),
+    ...describeEffectiveLimits(found, cause),
     ...formatExplanation(withEffectiveRules(explanation, found), rules, formatFailureMode),
   ];
   for (const { check, failure, lockoutSeconds } of counts.filter((count) => count !== null)) {
@@ -93,7 +109,7 @@ export async function explainDescriptor(
   }
   lines.push(...describeRequestLimits(found, requestLimitCounts, counts));
   lines.push(...inferred.map(describeDayInUse));
-  if (found.isCustomerBlocked) lines.push(`${describeBlock(found)}: every request is rejected`);
+  if (cause === 'block') lines.push(`${describeBlock(found)}: every request is rejected`);
   const forced = override?.forced ?? null;
   if (forced !== null)
     lines.push(`override: the domain is ${forced}, which takes precedence over the above`);
@@ -126,7 +142,7 @@ function withEffectiveRules(explanation: Explanation, { fromFile }: DescriptorCh
 function describeChange(
   label: string,
   check: Check,
-  found: DescriptorChecks,
+  found: Found,
   { limits }: Explanation,
 ): string[] {
   const configured = limits[found.fromFile.indexOf(check)]?.rule;
@@ -136,9 +152,13 @@ function describeChange(
 }
 
 /** Names what changed the check's limit, or returns '' if it is that of the limits file. */
-function formatChangeSource(check: Check, { customerValues }: DescriptorChecks): string {
-  const values = customerValues.get(check);
-  return values === undefined ? (check.rule?.changedBy ?? '') : `customer's ${values}`;
+function formatChangeSource({ rule }: Check, { record }: Found): string {
+  if (rule?.changedBy !== 'customer' || record === undefined) return rule?.changedBy ?? '';
+  const hasOwn = record.amounts.some((amount) => amountAppliesTo(amount, rule));
+  const base = hasOwn
+    ? 'own limit'
+    : findPlanRequests(record.plan, rule) !== null && `plan '${record.plan}'`;
+  return `customer's ${[base, sumTopUps(record, rule) > 0 && 'top-up'].filter(Boolean).join(' and ')}`;
 }
 
 /**
@@ -148,7 +168,7 @@ function buildJson(
   explanation: Explanation,
   counts: readonly (CounterState | null)[],
   requestLimitCounts: readonly (CounterState | null)[],
-  { failure, isCustomerBlocked }: DescriptorChecks,
+  { failure, blocked }: DescriptorChecks,
 ): object {
   const suppliedLimits = requestLimitCounts.flatMap((count) =>
     count === null ? [] : [{ rule: count.check.rule as Rule, counterKey: count.check.key }],
@@ -157,7 +177,7 @@ function buildJson(
   const objects = [...requestLimitCounts, ...counts].map((count) => toCountJson(count, all));
   return {
     ...explanationToJson(all, formatFailureMode, objects),
-    ...(isCustomerBlocked && { customerBlocked: true }),
+    ...(blocked.size > 0 && { customerBlocked: true }),
     ...(failure !== null && { requestLimitsFailure: failure }),
   };
 }
@@ -170,7 +190,7 @@ function describeDayInUse({ key, days }: DayInUse): string {
 }
 
 function describeRequestLimits(
-  found: DescriptorChecks,
+  found: Found,
   requestLimitCounts: readonly (CounterState | null)[],
   fileCounts: readonly (CounterState | null)[],
 ): string[] {
@@ -201,16 +221,17 @@ function describeLockout(label: string, { rule }: Check, seconds = 0): string[] 
   return [`lockout${label}: ends in ${formatRoughDuration(seconds)}${effect}`];
 }
 
-function describeBlock({ isBlockedByOverride }: DescriptorChecks): string {
+function describeBlock({ blocked }: DescriptorChecks): string {
+  const isBlockedByOverride = [...blocked.values()].some((rule) => rule?.isKeyOverride);
   return isBlockedByOverride ? 'an override blocks the client' : 'the customer is blocked';
 }
 
 /** Returns a summary line if overrides or the customer's record change the configured limits, and otherwise nothing. */
-function describeEffectiveLimits(found: DescriptorChecks, forced: string | null): string[] {
+function describeEffectiveLimits(found: Found, cause: Verdict['cause']): string[] {
   const checks = found.fromFile.filter(({ rule }) => rule?.unlimited === false);
   if (checks.length === 0) return [];
-  if (forced === 'open' || forced === 'closed') return [`effective limit: the domain is ${forced}`];
-  if (found.isCustomerBlocked) return [`effective limit: ${describeBlock(found)}`];
+  if (cause === 'open' || cause === 'closed') return [`effective limit: the domain is ${cause}`];
+  if (cause === 'block') return [`effective limit: ${describeBlock(found)}`];
   if (checks.every(({ rule }) => rule?.changedBy === undefined)) return [];
   const limits = checks.map((check) => {
     const rule = check.rule as Rule;

@@ -10,9 +10,11 @@ import {
   findTargetedLimits,
   type LimitChange,
 } from '../../core/rules/overridden-limits.ts';
+import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { WallMs } from '../../core/time.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
+import { activateOverrides } from '../../customers/overrides/active-overrides.ts';
 import {
   affectsDomain,
   appliesToDomain,
@@ -43,13 +45,20 @@ export async function listRuleOverrides(
   const visible = overrides
     .filter(isRuleOverride)
     .filter((override) => domains.some(({ domain }) => concerns(override, domain, set)));
+  const active = activateOverrides({ current: set }, '', { overrides: visible });
   const texts: string[] = [];
   for (const override of visible.slice(0, OVERRIDES_SHOWN_MAX)) {
     const { untilMs, reason, by } = override;
-    const rules = domains.find(({ domain }) => affectsDomain(override, domain, set));
+    const affects = ({ domain }: DomainRules): boolean => affectsDomain(override, domain, set);
+    const holds = (rule: Rule, domain: string): boolean =>
+      active.findRuleChange(domain, rule) === override.what;
+    const isInForce = (rules: DomainRules): boolean =>
+      affects(rules) &&
+      findTargetedLimits(rules, override.what).some(({ rule }) => holds(rule, rules.domain));
+    const rules = domains.find(isInForce) ?? domains.find(affects);
     const remaining = formatRoughDuration(Math.ceil((untilMs - now) / 1000));
     texts.push(
-      `${describeRuleOverride(override, rules)}, and ends in ${remaining}: ${reason} (${by})`,
+      `${describeRuleOverride(override, rules, holds)}, and ends in ${remaining}: ${reason} (${by})`,
     );
     await pace();
   }
@@ -62,11 +71,14 @@ export async function listRuleOverrides(
 export function describeRuleOverride(
   { domain, what: change }: RuleOverride,
   rules: DomainRules | undefined,
+  holds = (_rule: Rule, _domain: string): boolean => true,
 ): string {
   const place = rules?.domain === domain ? domain : 'every domain';
   const limits = rules === undefined ? [] : findTargetedLimits(rules, change);
-  const [first, ...others] = limits.filter(({ rule }) => !rule.unlimited);
-  if (first === undefined) return `an override of '${change.rule}' in ${place} matches no limit`;
+  const finite = limits.filter(({ rule }) => !rule.unlimited);
+  const [first, ...others] = finite.filter(({ rule }) => holds(rule, rules?.domain ?? domain));
+  if (first === undefined)
+    return `an override of '${change.rule}' in ${place} ${finite.length > 0 ? 'is outranked by another override' : 'matches no limit'}`;
   const { rule } = first;
   const applied = formatRuleLimit(applyLimitChange(rule, change, 0));
   const configured = formatRuleLimit(rule);

@@ -63,7 +63,7 @@ function formatChange({ before, after }: CommitImportResponse['sample'][number])
 }
 
 export function describeNewCounters(customers: number): string {
-  return `the billing day changes for ${formatCount(customers, 'customer')}, so Weir starts new counters for them`;
+  return `the billing day changes for ${formatCount(customers, 'customer')}, so their usage continues on other counters`;
 }
 
 /** The table ignores the terminal's width, because truncation would cut the change and its reason. */

@@ -31,6 +31,24 @@ export function parseNetwork(text: string): Network | null {
   return PREFIX_LENGTH_PATTERN.test(length) && bits <= ADDRESS_BITS ? { address, bits } : null;
 }
 
+/** Like `parseNetwork`, but returns null for a single address, and if host bits are set. */
+export function parseWideNetwork(text: string): Network | null {
+  const network = text.includes('/') ? parseNetwork(text) : null;
+  if (network === null || network.bits === ADDRESS_BITS) return null;
+  return takePrefix(network.address, network.bits).padEnd(8, '\0') === network.address
+    ? network
+    : null;
+}
+
+export function findLastAddress({ address, bits }: Network): Network {
+  const codes = Array.from(
+    { length: 8 },
+    (_, index) =>
+      address.charCodeAt(index) | (0xffff >> Math.min(16, Math.max(0, bits - 16 * index))),
+  );
+  return { address: String.fromCharCode(...codes), bits: ADDRESS_BITS };
+}
+
 /** Returns the canonical form, with the prefix length and without host bits. */
 export function formatNetwork({ address, bits }: Network): string {
   const prefix = takePrefix(address, bits).padEnd(8, '\0');
@@ -48,6 +66,10 @@ export class NetworkTable<T> {
   /** Sorted longest first. */
   readonly #tablesByLength: { readonly bits: number; readonly byPrefix: Map<string, T> }[] = [];
 
+  get isEmpty(): boolean {
+    return this.#tablesByLength.length === 0;
+  }
+
   add({ address, bits }: Network, value: T): void {
     let table = this.#tablesByLength.find((entry) => entry.bits === bits);
     if (table === undefined) {
@@ -58,8 +80,18 @@ export class NetworkTable<T> {
     table.byPrefix.set(takePrefix(address, bits), value);
   }
 
+  /** Returns the removed value. */
+  remove({ address, bits }: Network): T | undefined {
+    const index = this.#tablesByLength.findIndex((table) => table.bits === bits);
+    const byPrefix = this.#tablesByLength[index]?.byPrefix;
+    const value = byPrefix?.get(takePrefix(address, bits));
+    byPrefix?.delete(takePrefix(address, bits));
+    if (byPrefix?.size === 0) this.#tablesByLength.splice(index, 1);
+    return value;
+  }
+
   /** Returns the value of the most specific network that contains the address or network `text`, or null. */
-  find(text: string): T | null {
+  find(text: string, accepts?: (value: T) => boolean): T | null {
     const network = parseNetwork(text);
     if (network === null) return null;
     // `::/0` matches all IPv6 addresses but no IPv4 address.
@@ -68,7 +100,7 @@ export class NetworkTable<T> {
       if (bits < bitsMin) break;
       if (bits > network.bits) continue;
       const found = byPrefix.get(takePrefix(network.address, bits));
-      if (found !== undefined) return found;
+      if (found !== undefined && accepts?.(found) !== false) return found;
     }
     return null;
   }

@@ -10,6 +10,7 @@ import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import {
   findBlockedValue,
   findTargetedLimits,
+  isBlock,
   type LimitChange,
   type LimitTarget,
 } from '../../core/rules/overridden-limits.ts';
@@ -158,6 +159,15 @@ export function findAffectedRules(
 export function hasTarget(rules: DomainRules, { what: effect }: Pick<Override, 'what'>): boolean {
   if (effect.kind === 'force' || findBlockedValue(effect) !== null) return true;
   return findTargetedLimits(rules, effect).some(({ rule }) => !rule.unlimited);
+}
+
+/** Returns the VALUE of a block of `*=VALUE`, or null for any other override. */
+export function findOverrideBlockedValue({ what: effect }: Pick<Override, 'what'>): string | null {
+  return effect.kind === 'force' ? null : findBlockedValue(effect);
+}
+
+export function isBlockOverride({ what: effect }: Pick<Override, 'what'>): boolean {
+  return effect.kind !== 'force' && isBlock(effect);
 }
 
 type Entries = NonNullable<LimitTarget['descriptor']>;

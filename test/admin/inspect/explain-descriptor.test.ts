@@ -17,7 +17,8 @@ function createExplainer(isGlobalShadowMode = false) {
   const overrides = operator.active;
   const domains = new Map([['d', compileDomain('d', descriptors)]]);
   const rules = { current: { version: 1, domains, brokenDomains: new Set<string>() } };
-  const deps = { rules, store, overrides, requestLimits, limiter, isGlobalShadowMode };
+  const modes = { isGlobalShadowMode, isGlobalQuotaMode: false };
+  const deps = { rules, store, overrides, requestLimits, limiter, billing: null, ...modes };
   const explain = async (text: string, format: 'text' | 'json' = 'text') =>
     (await explainDescriptor('d', text, format, deps)).lines;
   return { ask, explain };

@@ -14,13 +14,8 @@ function importLimits(domain: string, limits: { descriptor: string; limit: strin
       call: () => Promise.reject(new Error('no Redis')),
     }),
     ruleSource: { current: null },
-    replica: { counters: async () => [] },
-    sampleKeys: async () => [],
-    hashValue: null,
     wallNow: Date.now,
-    logger: { announce: () => {} },
-    audit: () => {},
-  });
+  } as never);
   const transport = createRouterTransport((router) => router.service(AdminService, service), {
     router: { interceptors: [mapErrors({ current: null }, () => {})] },
   });

@@ -16,7 +16,8 @@ import { nextTurn } from '../../../runtime/pacer.ts';
 import { type AdminContext, type Methods, resolveAuthor } from '../context.ts';
 import { mayUseDomain } from '../domain-access.ts';
 import { warnAboutExemptCustomer } from '../exemption-warnings.ts';
-import { checkMatch, type MatchContext } from '../match-warnings.ts';
+import { checkMatch } from '../match-warnings.ts';
+import { describeRecordImpact } from '../verdicts/record-impact.ts';
 import { applyChanges, CUSTOMERS_PER_TURN, type TargetedChange } from './apply-changes.ts';
 import { describeMeterScope } from './customer-meters.ts';
 import {
@@ -34,8 +35,7 @@ import { countChanges, describeEffects } from './describe-change.ts';
 const LIMITS_PER_REQUEST_MAX = 1000;
 
 export function createStandingLimitService(
-  context: Pick<AdminContext, 'customerLimits' | 'ruleSource' | 'logger' | 'audit' | 'wallNow'> &
-    MatchContext,
+  context: AdminContext,
 ): Methods<'setStandingLimits' | 'listStandingLimits'> {
   const { ruleSource, wallNow } = context;
   return {
@@ -56,11 +56,21 @@ export function createStandingLimitService(
       if (faults.length > 0) return create(SetStandingLimitsResponseSchema, { faults });
       const results = await applyChanges(context, origin, changes, validateOnly);
       const [[first], [result]] = [changes, results];
-      const effects =
+      const impact =
         first && result && results.length === 1
+          ? await describeRecordImpact(
+              context,
+              { ...origin, isDryRun: validateOnly },
+              first,
+              result,
+            )
+          : null;
+      const effects =
+        first && result && impact
           ? [
               ...describeDatedValues(result),
-              ...describeEffects(first.target, result, wallNow()),
+              ...describeEffects(first.target, result, wallNow(), impact),
+              ...impact.effects,
               ...describeMeterScope(rules, first.target.entries),
             ]
           : [];
@@ -73,6 +83,7 @@ export function createStandingLimitService(
           ...warnings,
           ...(first ? warnAboutExemptCustomer(rules, entries, first.change) : []),
           ...(result && results.length === 1 ? warnAboutEndedValues(result) : []),
+          ...(impact?.warnings ?? []),
         ],
       });
     },

@@ -1,6 +1,7 @@
 /** The admin API method that undoes an import. The undo is itself an import, so it is atomic and can be undone. */
 import { create } from '@bufbuild/protobuf';
 import { createNotFoundError } from '../../../core/operation-error.ts';
+import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { checkAuthor } from '../../../customers/overrides/override-set.ts';
 import type {
   CustomerStore,
@@ -8,16 +9,16 @@ import type {
   RecordChange,
 } from '../../../customers/store/customer-store.ts';
 import { UndoImportResponseSchema } from '../../../gen/weir/admin/v1/customer_pb.ts';
-import { type AdminContext, type CustomerMethods, resolveAuthor } from '../context.ts';
+import { findDomain } from '../../../limiter/rule-source.ts';
+import { type AdminContext, type CustomerMethods, resolveAuthor, withCaller } from '../context.ts';
 import { commitImport } from './commit-import.ts';
-import { requireStore } from './customer-target.ts';
+import { requireStore, resolveCustomer } from './customer-target.ts';
+import { startsNewCounter } from './describe-change.ts';
 
 const ROWS_PER_STEP = 1000;
 const SKIPPED_SHOWN_MAX = 20;
 
-export function createUndoService(
-  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit' | 'wallNow'>,
-): CustomerMethods<'undoImport'> {
+export function createUndoService(context: AdminContext): CustomerMethods<'undoImport'> {
   return {
     undoImport: async ({ domain, undoId, by, reason, validateOnly }, call) => {
       const store = requireStore(context);
@@ -30,14 +31,20 @@ export function createUndoService(
         );
       const target = { ...origin, id: await store.beginImport(domain) };
       try {
-        const { rowCount, skipped } = await stageReversal(store, target, changes);
-        const result = await commitImport(context, target, {
+        const rules = findDomain(context.ruleSource, domain);
+        const { rowCount, skipped, newCounters } = await stageReversal(
+          store,
+          target,
+          changes,
+          rules,
+        );
+        const result = await commitImport(withCaller(context, call), target, {
           rowCount,
           isReplace: false,
           isDryRun: validateOnly,
         });
         return create(UndoImportResponseSchema, {
-          result,
+          result: { ...result, newCounters },
           skipped: skipped.length,
           skippedSample: skipped.toSorted().slice(0, SKIPPED_SHOWN_MAX),
         });
@@ -54,7 +61,9 @@ async function stageReversal(
   store: CustomerStore,
   target: ImportTarget,
   changes: readonly RecordChange[],
-): Promise<{ rowCount: number; skipped: string[] }> {
+  rules: DomainRules | undefined,
+): Promise<{ rowCount: number; skipped: string[]; newCounters: number }> {
+  let newCounters = 0;
   const skipped: string[] = [];
   for (let start = 0; start < changes.length; start += ROWS_PER_STEP) {
     const step = changes.slice(start, start + ROWS_PER_STEP);
@@ -64,6 +73,12 @@ async function stageReversal(
     );
     const rows = step.flatMap(({ descriptor, before, after }, index) => {
       const text = texts[index];
+      if (
+        text === after &&
+        rules?.customStartDays &&
+        startsNewCounter(resolveCustomer(rules, descriptor).rules, { descriptor, before, after })
+      )
+        newCounters += 1;
       if (text === after || text === before)
         return [{ descriptor, text: before, isMerged: text !== '' }];
       skipped.push(descriptor);
@@ -71,5 +86,5 @@ async function stageReversal(
     });
     await store.addImportRows(target, rows);
   }
-  return { rowCount: changes.length - skipped.length, skipped };
+  return { rowCount: changes.length - skipped.length, skipped, newCounters };
 }

@@ -1,0 +1,85 @@
+/** A counter store for previews. It reads the real counters, and reports them as if its charges had been applied. */
+import type { DurationMs } from '../../core/time.ts';
+import { Check } from '../../core/verdict/check.ts';
+import { chargeLevel } from '../../counters/memory/token-bucket.ts';
+import type { ChargeGroup, ChargeListener, CounterStore } from '../../limiter/counter-store.ts';
+import { monotonicNow } from '../../runtime/clocks.ts';
+import { awaitWithin } from '../../runtime/waits.ts';
+import { chargeCheck } from './descriptor-checks.ts';
+
+/** All reads of one query share this time, so that a Redis outage does not hold up a change. */
+const READS_MS_MAX: DurationMs = 2000;
+
+/** The reads of one query. Each counter is read once, so all states are decided on the same counts. */
+export class Reads {
+  readonly #store: Pick<CounterStore, 'charge'>;
+  readonly #deadline = monotonicNow() + READS_MS_MAX;
+  readonly #started = new Map<string, Promise<unknown>>();
+
+  constructor(store: Pick<CounterStore, 'charge'>) {
+    this.#store = store;
+  }
+
+  /** Runs `read` once for each ID. Rejects if it fails or misses the deadline. */
+  once<T extends object>(id: string, read: () => Promise<T>): Promise<T> {
+    const run = async (): Promise<T> => {
+      const remainingMs = this.#deadline - monotonicNow();
+      const result = remainingMs > 0 ? await awaitWithin(read(), remainingMs) : undefined;
+      if (result === undefined) throw new Error(`no reply from Redis in ${READS_MS_MAX} ms`);
+      return result;
+    };
+    if (!this.#started.has(id)) this.#started.set(id, run());
+    return this.#started.get(id) as Promise<T>;
+  }
+
+  /** An exhausted sliding window reports when a hit fits, and a token bucket when it is full. */
+  readCounter({ key, scope, suffix, limit }: Check): Promise<Check> {
+    const { id, meter } = limit.window;
+    return this.once([id, meter?.requests, meter?.capacity, key].join(), async () => {
+      const requiresQuota = meter?.algorithm === 'sliding_window';
+      const read = Object.assign(new Check(), { key, scope, suffix, limit, requiresQuota });
+      const error = await chargeCheck(read, this.#store);
+      if (error !== null) throw new Error(error);
+      return read;
+    });
+  }
+}
+
+/** Remembers refunds, so that later charges see a proposed credit or lift. Other charges are forgotten. */
+export class ReadOnlyStore {
+  readonly #reads: Reads;
+  readonly #refunds = new Map<string, number>();
+
+  constructor(reads: Reads) {
+    this.#reads = reads;
+  }
+
+  charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
+    const charges = groups.flatMap((group) =>
+      group.charges.map((charge) =>
+        this.#fill(charge as Check, group).catch(({ message: text }: Error) => {
+          group.failure = { code: 'unavailable', text };
+        }),
+      ),
+    );
+    void Promise.all(charges).then(() => listener.onComplete(groups));
+  }
+
+  async #fill(charge: Check, { isForcedLocal }: ChargeGroup): Promise<void> {
+    const { limit, hits, isRefund, requiresQuota } = charge;
+    const { id, meter, lengthMs } = limit.window;
+    // Each replica has its own count in a `local` domain. Reading a leased limit would lease a share.
+    if (isForcedLocal || limit.isLeased) throw new Error('the count is not shared');
+    const read = await this.#reads.readCounter(charge);
+    const refunded = this.#refunds.get(`${id},${charge.key}`) ?? 0;
+    if (isRefund) this.#refunds.set(`${id},${charge.key}`, refunded + hits);
+    if (meter?.algorithm === 'token_bucket') {
+      const level = Math.min(read.resetMs * meter.requests, read.before * lengthMs);
+      chargeLevel(charge, Math.max(0, level - refunded * lengthMs), true);
+      return;
+    }
+    charge.before = Math.max(0, read.before - refunded);
+    charge.after = Math.max(0, charge.before + (isRefund ? -hits : requiresQuota ? 1 : hits));
+    charge.resetMs = read.resetMs;
+  }
+}
