@@ -29,8 +29,7 @@ import {
 } from '../../customers/records/customer-record.ts';
 import type { Limiter } from '../../limiter/limiter.ts';
 import { RULES_MISSING } from '../../limiter/rule-source.ts';
-import type { Verdict } from '../replica/next-request.ts';
-import type { ExplainFormat, TextResult } from '../replica/replica.ts';
+import type { ExplainFormat, TextResult, Verdict } from '../replica/replica.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
 import { chargeCheck, type DescriptorChecks, findDescriptorChecks } from './descriptor-checks.ts';
 import { expandEntries } from './expand-names.ts';

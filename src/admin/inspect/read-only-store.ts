@@ -79,7 +79,8 @@ export class ReadOnlyStore {
       return;
     }
     charge.before = Math.max(0, read.before - refunded);
-    charge.after = Math.max(0, charge.before + (isRefund ? -hits : requiresQuota ? 1 : hits));
+    const added = requiresQuota && charge.before >= limit.capacity ? 1 : hits;
+    charge.after = Math.max(0, charge.before + (isRefund ? -hits : added));
     charge.resetMs = read.resetMs;
   }
 }

@@ -225,7 +225,7 @@ test('changes that leave a client locked out say so, and a lift then keeps its c
     'customer set shop user=ann --plan pro',
   ])
     expect(await run(a, command)).toMatch(
-      /^0\n.*user=ann is still locked out by the limit user .*weir lockout lift or weir counter reset/s,
+      /^0\n.*user=ann is still locked out for .* by the limit user .*weir lockout lift shop user=ann --reset/s,
     );
   expect(await run(a, 'lockout lift shop user=ann --dry-run')).toMatch(
     /would be lifted.*nothing was changed/s,
@@ -255,7 +255,7 @@ test('a lift with --reset warns about the counts that can still reject the clien
     formatUserFile('requests_per_unit: 5, algorithm: token_bucket, name: edited'),
     'edited',
   );
-  expect(await lift('bob')).toContain('has no lockout, but 5 of 5 are used');
+  expect(await lift('bob')).toMatch(/user=bob is still rejected .* with 5 used/);
 });
 
 describe.each(['Redis', 'memory'])('in %s', (store) => {

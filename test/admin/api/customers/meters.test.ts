@@ -157,7 +157,11 @@ test('a response lists at most 50 limits and names at most 5 meters', async () =
   ]);
   await shop.send(Array.from({ length: 52 }, (_, n) => `${ACME},meter=m${n}`).join(' + '));
   const { effects } = await shop.set(ACME, PRO);
-  expect([effects.length, effects[50]]).toEqual([50 + 1 + 50, 'and 2 more']);
+  expect([effects.length, effects[50], effects.at(-1)]).toEqual([
+    50 + 1 + 50 + 1,
+    'and 2 more',
+    'further descriptors of this client (2) were not checked, and may be rejected',
+  ]);
   const page = await shop.get();
   expect(page).toHaveProperty('coveredCounters.length', 50);
   expect(page).toHaveProperty('notes', ['the record covers 2 more limits, which are not shown']);

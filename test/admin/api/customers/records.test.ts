@@ -29,6 +29,7 @@ test('an update changes only the fields that it names, through either method', {
     ],
     startsNewCounter: true,
     warnings: [],
+    nextRequests: [expect.objectContaining({ outcome: 'allowed', remaining: 20 })],
     skipped: false,
   });
   expect(await second.get(ACME)).toMatchObject({ hasRecord: false, history: [], plans: ['pro'] });
@@ -120,8 +121,8 @@ test('a blocked customer is always rejected and uses no quota, also after a chan
   expect([await shop.send(9, ACME), await shop.send(1, ACME)]).toEqual([200, 429]);
 
   await shop.update('customer=unpaid', { limits: [{ amount: '0/month' }] });
-  expect((await shop.update('customer=unpaid', { blocked: false })).effects).toEqual([
-    "monthly: the customer's limit is still 0: change it with weir customer set",
+  expect((await shop.update('customer=unpaid', { blocked: false })).warnings).toEqual([
+    'customer=unpaid is still rejected by the limit monthly (0/month for this customer), with 0 used',
   ]);
 
   await shop.update('all=blocked', { blocked: true });

@@ -23,7 +23,6 @@ export interface Case {
 /** The other files that the cases name. */
 export const FILES = {
   'hash.key': 'a secret of at least 16 bytes',
-  'customers.csv': 'descriptor,plan\nuser=eve,pro\n',
 };
 
 const define = (rules: string[], domain = 'shop') =>
@@ -39,7 +38,6 @@ const ADDRESS_RULE = `key: remote_address, ${limit()}`;
 const MASKED_RULE = `key: ${MASKED}, ${limit()}`;
 const USERS = define([USER_RULE]);
 const EVE = { limits: USERS, request: 'user=eve' };
-const AS_LITERAL = 'is matched as a literal string, not as a network';
 const NO_PATTERN = 'is not a pattern';
 
 const [IPV4, IPV6] = [`${MASKED}=192.0.2.7/32`, `${MASKED}=2001:db8:1:2::/64`];
@@ -92,10 +90,9 @@ const VALUE_BLOCKS: Record<string, Case> = {
   'the network that Envoy sends': blockOnStarter('2001:db8:1:2::/64', IPV6),
   'an ordinary value': blockOnStarter('eve', 'api_key=eve'),
   'an IPv6 address': blockOnStarter('2001:db8:1:2::7', IPV6, `use '${IPV6}'`),
-  'a wider IPv4 network': blockOnStarter('192.0.2.0/24', IPV4, AS_LITERAL),
-  'a wider IPv6 network': blockOnStarter('2001:db8:1::/48', IPV6, AS_LITERAL),
-  'an address with /64': blockOnStarter('2001:db8:1:2::7/64', IPV6, "use '2001:db8:1:2::/64'"),
-  'capital letters': blockOnStarter('2001:DB8:1:2::/64', IPV6, "use '2001:db8:1:2::/64'"),
+  'a wider IPv4 network': blockOnStarter('192.0.2.0/24', IPV4),
+  'a wider IPv6 network': blockOnStarter('2001:db8:1::/48', IPV6),
+  'capital letters': blockOnStarter('2001:DB8:1:2::/64', IPV6),
   'a port': blockOnStarter('192.0.2.7:51234', IPV4, 'remove any port'),
   brackets: blockOnStarter('[2001:db8:1:2::7]', IPV6, 'remove any port, brackets'),
   'a pattern of addresses': blockOnStarter('192.0.2.*', IPV4, NO_PATTERN),
@@ -146,7 +143,7 @@ const VALUE_BLOCKS: Record<string, Case> = {
   ),
   'a network that has a rule with cidr': {
     ...blockValue([MASKED_RULE, `cidr: [192.0.2.0/24], ${MASKED_RULE}`], '192.0.2.0/24', IPV4),
-    warning: AS_LITERAL,
+    bystander: `${MASKED}=192.0.3.7/32`,
   },
   'a network in a list': {
     ...blockValue(
@@ -175,7 +172,7 @@ const VALUE_BLOCKS: Record<string, Case> = {
   },
   'a network where only addresses are sent': {
     ...blockValue([ADDRESS_RULE], '198.51.100.0/24', BY_ADDRESS),
-    warning: AS_LITERAL,
+    bystander: 'remote_address=198.51.101.7',
   },
   'a network under another key': blockValue(
     [`key: net, ${limit()}`],
@@ -198,7 +195,6 @@ const VALUE_BLOCKS: Record<string, Case> = {
   'a wider network without traffic': {
     ...blockOnStarter('192.0.2.0/24', IPV4),
     earlier: [],
-    exception: "only traffic shows Envoy's prefix length",
   },
   'a network whose addresses share a counter': {
     ...blockValue(
@@ -207,7 +203,6 @@ const VALUE_BLOCKS: Record<string, Case> = {
       IPV4,
     ),
     earlier: [`${MASKED}=198.51.100.7/32`, IPV4],
-    exception: 'the shared counter has the key that requests with the network would have',
   },
   'an address on the route of an Exact sourceCIDR': {
     ...blockValue([EXACT, DISTINCT], '198.51.100.7', TO_EXACT),
@@ -218,20 +213,19 @@ const VALUE_BLOCKS: Record<string, Case> = {
     earlier: [NETWORK],
     command: block("'*=198.51.100.0/24'", "'*'"),
     request: NETWORK,
-    warning: AS_LITERAL,
-    exception: 'the warning is true of the other domain',
   },
-  'a network that only an idle rule gets': {
-    ...blockWider(under('key: path, value: /login', MASKED_RULE), WIDER_LOGIN),
-    earlier: [NETWORK],
-    warning: AS_LITERAL,
-    exception:
-      "waiting for every rule's traffic would silence the starter, whose login rule is often idle",
+  'a network under another key, beside a limit per address': blockValue(
+    [ADDRESS_RULE, `key: net, ${limit()}`],
+    '10.0.0.0/8',
+    'net=10.0.0.0/8',
+  ),
+  'a network that is narrower than the mask': {
+    ...blockValue([MASKED_RULE], '198.51.100.0/28', NETWORK),
+    warning: `use '${NETWORK}'`,
   },
-  'a network under another key, beside a limit per address': {
-    ...blockValue([ADDRESS_RULE, `key: net, ${limit()}`], '10.0.0.0/8', 'net=10.0.0.0/8'),
-    warning: AS_LITERAL,
-    exception: FORM_ONLY,
+  'an address behind a dual-stack proxy': {
+    ...blockValue([ADDRESS_RULE], '192.0.2.66', 'remote_address=::ffff:192.0.2.66'),
+    bystander: 'remote_address=::ffff:192.0.2.67',
   },
   'a real value like a hash': {
     ...blockValue([USER_RULE], ID, `user=${ID}`),
@@ -251,162 +245,17 @@ const VALUE_BLOCKS: Record<string, Case> = {
   },
 };
 
-const [BY_OVERRIDE, BY_VALUE] = [block('user=eve'), block("'*=eve'")];
-const BY_RECORD = 'weir customer block shop user=eve';
-const UNBLOCK = 'weir customer unblock shop user=eve';
-const RAISE = 'weir override set shop user=eve --limit 5';
-const CLEAR = 'weir override clear shop user=eve';
-const UPGRADE = 'weir customer set shop user=eve --plan pro';
-const RESET = 'weir counter reset shop user=eve';
-const OPEN = 'weir override set shop --mode open';
-const STILL_BLOCKED = 'still blocked: to see why, run weir customer get shop user=eve';
-const LOCKOUTS = define([`key: user, ${limit('block_for: 1h')}`]);
-const LOCK_OUT = ['user=eve', 'user=eve', 'user=eve'];
-const LIFT = 'weir lockout lift shop user=eve --reset';
-const after = (earlier: string[], command: string): Case => ({ ...EVE, earlier, command });
-const despite = (earlier: string[], command: string): Case => ({
-  ...after(earlier, command),
-  warning: STILL_BLOCKED,
-});
-const NOT_APPLIED =
-  'only a search of all overrides could tell before the change, and it delays requests';
-const NOT_ONE_CLIENT = 'the request path can be asked only about one descriptor in one domain';
+const BY_OVERRIDE = block('user=eve');
+const scale = (target: string, factor: number) =>
+  `weir override set shop ${target} --scale ${factor}`;
 
-const OTHER_BLOCKS: Record<string, Case> = {
-  'an unblock': after([BY_RECORD], UNBLOCK),
-  'an unblock under an override': despite([BY_OVERRIDE, BY_RECORD], UNBLOCK),
-  'an unblock under a block by value': despite([BY_VALUE, BY_RECORD], UNBLOCK),
-  'an unblock with hashed values': {
-    ...despite([BY_OVERRIDE, BY_RECORD], UNBLOCK),
-    env: HASHED,
-  },
-  'an unblock beside the block of another client': after([block('user=bob'), BY_RECORD], UNBLOCK),
-  'an unblock beside a block in another domain': {
-    ...after([block('user=eve', 'search'), BY_RECORD], UNBLOCK),
-    limits: [USERS, define([USER_RULE], 'search')],
-  },
-  'a dry run of an unblock': after([BY_RECORD], `${UNBLOCK} --dry-run`),
-  'a raise that replaces the block': after([BY_OVERRIDE], RAISE),
-  'a dry run of that raise': after([BY_OVERRIDE], `${RAISE} --dry-run`),
-  'a raise under a record': despite([BY_RECORD], RAISE),
-  'a clear': after([BY_OVERRIDE], CLEAR),
-  'a dry run of a clear': after([BY_OVERRIDE], `${CLEAR} --dry-run`),
-  'a clear under a record': despite([BY_RECORD, BY_OVERRIDE], CLEAR),
-  'a plan': after([], UPGRADE),
-  'a plan under an override': despite([BY_OVERRIDE], UPGRADE),
-  'a reset': after(['user=eve@2'], RESET),
-  'a reset under a record': despite(['user=eve@2', BY_RECORD], RESET),
-  'a credit under a block by value': despite(
-    ['user=eve@2', BY_VALUE],
-    'weir counter credit shop user=eve --hits 1',
-  ),
-  'a lift': { ...after(LOCK_OUT, LIFT), limits: LOCKOUTS },
-  'a lift under a record': { ...despite([...LOCK_OUT, BY_RECORD], LIFT), limits: LOCKOUTS },
-  'a reset with a billing day': {
-    limits: define([
-      'key: user, rate_limit: { unit: month, starts_on: day, requests_per_unit: 2 }',
-    ]),
-    earlier: [BY_RECORD],
-    command: 'weir counter reset shop user=eve,day=15',
-    request: 'user=eve,day=15',
-    warning: STILL_BLOCKED,
-  },
-  'a reset in shadow mode': { ...after([BY_RECORD], RESET), env: { SHADOW_MODE: 'true' } },
-  'a second block': after([BY_RECORD], BY_OVERRIDE),
+const MODES: Record<string, Case> = {
   'a block in an open domain': {
     ...EVE,
     limits: define([USER_RULE], 'my shop'),
     earlier: ["weir override set 'my shop' --mode open"],
     command: block('user=eve', "'my shop'"),
     warning: 'no request is rejected while the domain is open',
-  },
-  'a plan in a blocked record': {
-    ...after([BY_RECORD], UPGRADE),
-    exception: "the output already shows the record's block",
-  },
-  'an unblock in an open domain': {
-    ...despite([BY_OVERRIDE, BY_RECORD, OPEN], UNBLOCK),
-    exception: 'the block applies again when the mode ends',
-  },
-  'a dry run of a raise under a record': {
-    ...after([BY_RECORD], `${RAISE} --dry-run`),
-    exception: NOT_APPLIED,
-  },
-  'a dry run of an unblock under an override': {
-    ...after([BY_OVERRIDE, BY_RECORD], `${UNBLOCK} --dry-run`),
-    exception: NOT_APPLIED,
-  },
-  'a clear by value under a record': {
-    ...after([BY_VALUE, BY_RECORD], "weir override clear shop '*=eve'"),
-    exception: NOT_ONE_CLIENT,
-  },
-  'a clear in every domain under a record': {
-    ...after([BY_OVERRIDE, BY_RECORD], "weir override clear '*' user=eve"),
-    exception: NOT_ONE_CLIENT,
-  },
-  'an import under an override': {
-    ...after([BY_OVERRIDE], 'weir customer import shop customers.csv'),
-    exception: NOT_ONE_CLIENT,
-  },
-  'a standing limit under an override': {
-    ...after([BY_OVERRIDE], `${RAISE} --standing`),
-    exception: '--standing remains only for old scripts',
-  },
-  'an unblock of a customer who has limits only in longer descriptors': {
-    limits: `customer_key: user\n${define([under('key: user', `key: model, ${limit()}`)])}`,
-    earlier: [block('user=eve,model=a'), BY_RECORD],
-    command: UNBLOCK,
-    request: 'user=eve,model=a',
-    exception: NOT_ONE_CLIENT,
-  },
-};
-
-const scale = (target: string, factor: number) =>
-  `weir override set shop ${target} --scale ${factor}`;
-const TWO_LIMITS = define([
-  'key: user, rate_limits: [{ name: daily, unit: day, requests_per_unit: 2 }, { name: yearly, unit: year, requests_per_unit: 50 }]',
-]);
-const staysAt = (name: string, target: string) =>
-  `${name} stays at 4/day, because an earlier override takes precedence: repeat the command with the target ${target}`;
-
-const EARLIER_OVERRIDES: Record<string, Case> = {
-  'the path, and then the name': {
-    ...after([scale('user', 2)], scale('per-user', 5)),
-    warning: staysAt('per-user', 'user'),
-  },
-  'the target that this warning names': after(
-    [scale('user', 2), scale('per-user', 5)],
-    scale('user', 5),
-  ),
-  'the path in every domain, and then the name': {
-    ...after(["weir override set '*' user --scale 2"], scale('per-user', 5)),
-    warning: staysAt('per-user', 'user'),
-  },
-  'the unit, and then the name': {
-    ...after(['weir override set shop user --limit 4/day'], scale('daily', 5)),
-    limits: TWO_LIMITS,
-    warning: staysAt('daily', ''),
-  },
-  'one limit, and then its rule': {
-    ...after([scale('daily', 2)], scale('user', 5)),
-    limits: TWO_LIMITS,
-    warning: staysAt('daily', 'daily'),
-  },
-  'the rule, and then one limit': {
-    ...after([scale('user', 2)], scale('daily', 5)),
-    limits: TWO_LIMITS,
-  },
-  'the name, and then the path': after([scale('per-user', 2)], scale('user', 5)),
-  'the name twice': after([scale('per-user', 2)], scale('per-user', 5)),
-  'another client, and then the rule': after([scale('user=ann', 2)], scale('user', 5)),
-  'the path, and then a dry run by name': {
-    ...after([scale('user', 2)], `${scale('per-user', 5)} --dry-run`),
-    exception: NOT_APPLIED,
-  },
-  "one of a client's limits, and then the client": {
-    ...after(['weir override set shop user=eve --limit per-user=4'], scale('user=eve', 5)),
-    exception:
-      'it affects one client for at most a day, and a warning could misstate the limit of a plan',
   },
 };
 
@@ -444,7 +293,8 @@ const SHARED_COUNTERS: Record<string, Case> = {
     warning: COVERS_OTHERS,
   },
   'a block in a list of values': {
-    ...after([], BY_OVERRIDE),
+    ...EVE,
+    command: BY_OVERRIDE,
     limits: define([`values: [ann, eve], share_threshold: true, ${USER_RULE}`]),
     bystander: 'user=ann',
     warning: COVERS_OTHERS,
@@ -486,8 +336,7 @@ const GENERATED_NAMES: Record<string, Case> = {
 
 export const CASES = {
   'a block by value': VALUE_BLOCKS,
-  'a client whom another block may reject': OTHER_BLOCKS,
-  'a second override of a limit': EARLIER_OVERRIDES,
+  'a mode': MODES,
   'a counter that values share': SHARED_COUNTERS,
   "Envoy Gateway's route name": GENERATED_NAMES,
 };

@@ -1,7 +1,7 @@
 /**
  * A command's message is true of the traffic. Each case runs a command and then sends requests. Without a warning, the
- * command must have the effect that it states. With a warning, it must not. The cases list the accepted exceptions,
- * apart from a race: a replica that has not yet read another replica's change can warn about a lifted block.
+ * command must have the effect that it states. With a warning, it must not. The cases list the accepted exceptions.
+ * They concern whether requests match a target. ../verdicts tests what a client that matches gets.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -76,8 +76,6 @@ async function check(given: Case): Promise<void> {
     await (step.startsWith('weir ') ? change(step) : countAllowed(step, 1));
 
   const lines = await change(command);
-  // A dry run speaks of the real one.
-  if (command.endsWith(' --dry-run')) await change(command.replace(' --dry-run', ''));
   const warnings = lines.filter((line) => WARNING.test(line) || line.includes('not a pattern'));
   expect([...new Set(warnings.map((line) => line.replace(WARNING, '')))]).toEqual(
     warning === undefined ? [] : [expect.stringContaining(warning)],
