@@ -90,3 +90,29 @@ describeWithReleased(PREVIOUS_RELEASE, 'the block of a descriptor', (main) => {
     }
   });
 });
+
+describeWithReleased(PREVIOUS_RELEASE, 'a raise of a blocked client', (main) => {
+  const runOldCli = async (env: Record<string, string>, args: readonly string[]) => {
+    const { stdout, stderr } = await promisify(execFile)(
+      process.execPath,
+      [findCli(main), ...args],
+      { env },
+    );
+    return stdout + stderr;
+  };
+  const set = (limit: string) => ['override', 'set', 'a', 'user=eve', '--limit', limit, ...REASON];
+
+  test('prints a clear that the old CLI can run, and then applies on both releases', async () => {
+    const { port: redisPort } = await startOwnRedis();
+    const current = await startAdminReplica({ files, redisPort });
+    const env = { ADMIN_PORT: new URL(current.url).port };
+    await current.weir(...set('0'));
+    const printed =
+      /weir (override clear .* --reason \w+)/.exec(await runOldCli(env, set('1')))?.[1] ?? '';
+    expect(await sendEverywhere(current.httpPort, 'eve')).toEqual([429, 200]);
+    await runOldCli(env, printed.split(' '));
+    await using old = await startService({ files, redisPort, main });
+    expect(await sendEverywhere(current.httpPort, 'eve')).toEqual([200, 200]);
+    expect(await sendEverywhere(old.ports.http, 'eve')).toEqual([429, 200]);
+  });
+});

@@ -8,11 +8,11 @@ import { connectRedis } from '../../../support/redis/redis-access.ts';
 import { AUTHOR, callAs, daily, define, startOperator, toTarget } from './operator.ts';
 
 const LIMITS = {
-  fixed: daily('keep_periods: 2, warn_near: true', 'fixed'),
+  fixed: daily('keep_periods: 2', 'fixed'),
   bucket: daily('algorithm: token_bucket', 'bucket'),
   sliding: daily('algorithm: sliding_window', 'sliding'),
   lockout: daily('block_for: 1h', 'lockout'),
-  slots: 'concurrent: { limit: 5 }',
+  slots: 'concurrent: { requests: 5, expires: 1h }',
 };
 const FILE = define(...Object.entries(LIMITS).map(([key, limit]) => `key: ${key}, ${limit}`));
 /** Hits by client: unused, at the limit, and beyond it. */
@@ -143,7 +143,7 @@ test('a dry run answers while Redis is frozen, and says that the count is unknow
   const redis = await startOwnRedis();
   const { console } = await startOperator(FILE, {
     redisPort: redis.port,
-    env: { REDIS_TIMEOUT: '10m' },
+    env: { REDIS_TIMEOUT: '1m' },
   });
   redis.freeze();
   onTestFinished(() => redis.thaw());

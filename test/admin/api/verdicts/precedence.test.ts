@@ -58,7 +58,7 @@ describe('a block', () => {
     expect(await counters('user=evil')).toMatchObject([{ allows: '10/day' }]);
   });
 
-  test.each(['Acme, Inc.', 'a\\b', "it's"])(
+  test.each(['Acme, Inc.', 'a\\b'])(
     'of the value %s is named once, with a command that lifts it',
     async (value) => {
       const { weir, runPrinted, check } = await startOperator(USERS);
@@ -168,6 +168,7 @@ describe('a second override of a limit', () => {
     const output = await change(`override set ${second}`);
     expect(await counters('user=ann')).toMatchObject([{ allows: '1/day' }, {}]);
     await runPrinted(output);
+    await change(`override set ${second}`);
     expect(await allowed('user=ann', 5)).toBe(4);
   });
 

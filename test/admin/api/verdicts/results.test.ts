@@ -42,13 +42,12 @@ test('a verdict finds the longer descriptor that another replica has rejected', 
 test('a verdict says that it cannot check a descriptor whose value is hashed', async () => {
   const { directory } = await startOperator(NESTED, { redisPort: undefined });
   writeFileSync(join(directory, 'key'), 'a secret of at least 16 bytes');
-  const { allowed, run } = await startOperator(NESTED, {
+  const { allowed, console } = await startOperator(NESTED, {
     env: { VALUE_HASH_KEY_FILE: join(directory, 'key') },
   });
   await allowed('user=ann,model=a', 6);
-  expect(await run('weir counter get shop user=ann')).toContain(
-    'further descriptors of this client (1) were not checked',
-  );
+  const { explanation } = await console('GetCounters', { target: toTarget('user=ann') });
+  expect(String(explanation)).toContain('further descriptors of this client (1) were not checked');
 });
 
 test("an address's verdict includes the limit of a route, and ignores a feature that the client lacks", async () => {
@@ -128,7 +127,7 @@ test('a plan change under an override states the limit that requests get', async
 });
 
 test('a billing day that is changed back, or undone, warns that the earlier counter returns', async () => {
-  const { change, allowed, directory } = await startOperator(
+  const { change, allowed, directory, console } = await startOperator(
     define(
       'key: user, rate_limit: { name: monthly, unit: month, starts_on: 1, requests_per_unit: 5 }',
     ),
@@ -136,9 +135,9 @@ test('a billing day that is changed back, or undone, warns that the earlier coun
   await change('customer set shop user=ann --billing-day 15');
   await allowed('user=ann', 5);
   writeFileSync(join(directory, 'days.csv'), 'descriptor,billing_day\nuser=ann,16\n');
-  const undoId = /customer undo shop (\w+)/.exec(
-    await change(`customer import shop ${join(directory, 'days.csv')}`),
-  )?.[1];
+  await change(`customer import shop ${join(directory, 'days.csv')}`);
+  const { entries } = await console('ListHistory', { domain: 'shop' });
+  const [{ undoId }] = entries as [{ undoId: string }];
   expect(await change('customer set shop user=ann --billing-day 15 --dry-run')).toMatch(
     /an earlier counter returns, with 5 used\nuser=ann is now rejected/,
   );
