@@ -27,7 +27,6 @@ import {
   findPlanRequests,
   sumTopUps,
 } from '../../customers/records/customer-record.ts';
-import type { Limiter } from '../../limiter/limiter.ts';
 import { RULES_MISSING } from '../../limiter/rule-source.ts';
 import type { ExplainFormat, TextResult, Verdict } from '../replica/replica.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
@@ -38,10 +37,6 @@ import { decide } from './next-request.ts';
 import { type LockoutSources, readLockout } from './read-lockout.ts';
 import { ReadOnlyStore, Reads } from './read-only-store.ts';
 
-export interface ExplainDependencies extends CounterSources {
-  readonly limiter: Pick<Limiter, 'findInferenceEnd'>;
-}
-
 interface Found extends DescriptorChecks {
   readonly record: CustomerRecord | undefined;
 }
@@ -51,7 +46,7 @@ export async function explainDescriptor(
   domain: string,
   text: string,
   format: ExplainFormat,
-  deps: ExplainDependencies,
+  deps: CounterSources,
 ): Promise<TextResult> {
   const { overrides, requestLimits, isGlobalShadowMode } = deps;
   const { current } = deps.rules;
@@ -120,7 +115,7 @@ export async function explainDescriptor(
 async function addInferredCosts(
   domain: string,
   explanation: Explanation,
-  { limiter }: ExplainDependencies,
+  { limiter }: CounterSources,
 ): Promise<Explanation> {
   const { costs, limits } = explanation;
   if (costs?.source !== 'inferred') return explanation;

@@ -5,7 +5,6 @@ import { createWorld } from '../../limiter/world.ts';
 import { compileDomain, type TestDescriptor } from '../../support/rules.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 
-const limiter = { findInferenceEnd: () => Promise.resolve(null) };
 const requestLimits = createRequestLimitLog(parseTestSettings({}));
 
 function createExplainer(isGlobalShadowMode = false) {
@@ -13,7 +12,7 @@ function createExplainer(isGlobalShadowMode = false) {
     { key: 'user', limit: '2/hour' },
     { key: 'path', limit: '2/hour', shadowMode: true },
   ];
-  const { ask, store, overrides: operator } = createWorld(descriptors);
+  const { ask, store, limiter, overrides: operator } = createWorld(descriptors);
   const overrides = operator.active;
   const domains = new Map([['d', compileDomain('d', descriptors)]]);
   const rules = { current: { version: 1, domains, brokenDomains: new Set<string>() } };

@@ -68,7 +68,7 @@ test.each(['Redis', 'memory'])(
     for (const mode of ['', 'closed']) {
       if (mode !== '') await shop.change(`override set shop --mode ${mode}`);
       const before = await observe();
-      expect(before.samples?.join()).toContain('limit="lockout"');
+      expect(before.samples?.join()).toMatch(/total_hits.*weir_limit.*lockout/);
       for (const descriptor of DESCRIPTORS) {
         const upgrade = {
           domain: 'shop',
