@@ -46,12 +46,18 @@ const authenticate: Interceptor = (next) => async (request) => {
   }
 };
 
+/** Makes the API's advice name the console's controls instead of commands. */
+const identifyConsole: Interceptor = (next) => (request) => {
+  request.header.set('weir-client', 'console');
+  return next(request);
+};
+
 const transport = createConnectTransport({
   baseUrl: BASE_URL.href,
   // The replica encodes protobuf faster than JSON.
   useBinaryFormat: true,
   defaultTimeoutMs: TIMEOUT_MS,
-  interceptors: [authenticate],
+  interceptors: [authenticate, identifyConsole],
 });
 
 export const adminApi = createClient(AdminService, transport);

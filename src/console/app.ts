@@ -8,7 +8,7 @@ import { renderIcon } from './components/icons.ts';
 import { el } from './element.ts';
 import { groupDigits } from './format.ts';
 import { SLOW_REFRESH_MS } from './polling.ts';
-import { type Session, SessionContext } from './session.ts';
+import { type ChangeResult, type Session, SessionContext } from './session.ts';
 import { Shell } from './shell.ts';
 import { ConnectionFailure, SignIn } from './views/sign-in.ts';
 
@@ -67,12 +67,6 @@ export function App(): JSX.Element | null {
   return h(SignedIn, { caller: access.caller, signOut: () => signOut(null) });
 }
 
-interface Toast {
-  readonly title: string;
-  readonly effects: readonly string[];
-  readonly icon: 'check' | 'alert';
-}
-
 function SignedIn({
   caller,
   signOut,
@@ -83,8 +77,10 @@ function SignedIn({
   const [isPollingPaused, setPollingPaused] = useState(false);
   const [revision, setRevision] = useState(0);
   const [dialog, showDialog] = useState<JSX.Element | null>(null);
-  const [toast, setToast] = useState<Toast | null>(null);
+  const [toast, setToast] = useState<ChangeResult | null>(null);
   useEffect(() => {
+    // A result with a button stays until the operator uses or dismisses it.
+    if (toast?.action) return undefined;
     const timer = window.setTimeout(() => setToast(null), TOAST_DURATION_MS);
     return () => clearTimeout(timer);
   }, [toast]);
@@ -94,8 +90,8 @@ function SignedIn({
     isPollingPaused,
     revision,
     showDialog,
-    showChangeResult: (title, effects, icon) => {
-      setToast({ title, effects, icon: icon ?? 'check' });
+    showChangeResult: (result) => {
+      setToast(result);
       setRevision((current) => current + 1);
     },
   };
@@ -108,14 +104,19 @@ function SignedIn({
   );
 }
 
-function renderToast({ title, effects, icon }: Toast, dismiss: () => void): JSX.Element {
+function renderToast(
+  { title, lines, isWarning, action }: ChangeResult,
+  dismiss: () => void,
+): JSX.Element {
+  const icon = isWarning === true ? 'alert' : 'check';
   return el(
     `div.toast.${icon}`,
     renderIcon(icon),
     el(
       'div',
       el('strong', title),
-      effects.map((text) => el('p', groupDigits(text))),
+      lines.map((text) => el('p', groupDigits(text))),
+      action,
     ),
     el(
       'button.icon-button',

@@ -86,7 +86,9 @@ const MODE_TITLES: Readonly<Record<string, string>> = {
   local: 'Local counters',
 };
 
-export function isBlockingOverride({ effect }: Override): boolean {
+/** A 0 on a rule or on a named limit is an ordinary limit. */
+export function isBlockingOverride({ target, effect }: Override): boolean {
+  if (target?.rule !== '' || target.entries.length === 0) return false;
   return effect.case === 'limit' && Number.parseInt(effect.value, 10) === 0;
 }
 

@@ -4,6 +4,15 @@ import { useContext } from 'preact/hooks';
 import { formatDescriptor, parseDescriptor } from '../core/rules/parse-descriptor.ts';
 import type { GetCallerResponse } from '../gen/weir/admin/v1/admin_pb.ts';
 
+export interface ChangeResult {
+  readonly title: string;
+  readonly lines: readonly string[];
+  /** The change has a warning, or leaves a client rejected. */
+  readonly isWarning?: boolean;
+  /** A button for the step that the result advises. */
+  readonly action?: JSX.Element | null;
+}
+
 export interface Session {
   readonly caller: GetCallerResponse;
   readonly canChange: boolean;
@@ -13,7 +22,7 @@ export interface Session {
   /** Null closes the dialog. */
   readonly showDialog: (dialog: JSX.Element | null) => void;
   /** Shows the result of a completed change, and reloads every view. */
-  readonly showChangeResult: (title: string, effects: readonly string[], icon?: 'alert') => void;
+  readonly showChangeResult: (result: ChangeResult) => void;
 }
 
 export const SessionContext = createContext<Session | null>(null);

@@ -24,7 +24,8 @@ export async function startConsole(
   writeFileSync(join(folder, 'tokens'), `ann change ${CHANGE_TOKEN}\nrex read ${READ_TOKEN}\n`);
   writeFileSync(join(folder, 'token'), CHANGE_TOKEN);
   const ADMIN_PORT = String(await freePort());
-  const start = async (env = {}) => resources.use(await startService({ ...options, env }));
+  const start = async (env = {}) =>
+    resources.use(await startService({ ...options, env: { ...options.env, ...env } }));
   const [first, second, browser] = await Promise.all([
     start({ ADMIN_PORT, ADMIN_TOKEN_FILE: join(folder, 'tokens') }),
     start(),

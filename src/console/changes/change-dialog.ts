@@ -8,15 +8,18 @@ import { renderNote } from '../components/layout.ts';
 import { type Content, el } from '../element.ts';
 import { groupDigits } from '../format.ts';
 import { type Polled, REFRESH_MS, useDebounced, usePoll } from '../polling.ts';
-import { type Session, useSession } from '../session.ts';
+import { type ChangeResult, useSession } from '../session.ts';
 import {
   type Change,
-  type Effect,
   type Field,
   formatCommand,
+  leavesRejected,
   listWarnings,
+  NO_CHANGE,
+  type Outcome,
   type Values,
 } from './change.ts';
+import { buildSuggestedCredit } from './counter-changes.ts';
 import { Modal, renderField, useAuthorship } from './modal.ts';
 
 /** The API requires an author and a reason. The preview runs before they are entered, so it sends placeholders. */
@@ -55,7 +58,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   const [failure, setFailure] = useState<{ text: string; count: number } | null>(null);
   // `isApplying` updates only at the next render, which is too late to stop a double click.
   const isSent = useRef(false);
-  const shownEffects = useRef<readonly Effect[] | undefined>(undefined);
+  const shownOutcome = useRef<Outcome | undefined>(undefined);
   const { by, reason, fields: authorFields } = useAuthorship(isApplying);
   const entered = trimTypedValues(change.fields, values);
   const isComplete = change.fields.every(
@@ -69,7 +72,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   const preview = usePoll(
     async () => {
       // While the change is in flight, a dry run could fail because the change has already been made.
-      if (isSent.current) return shownEffects.current;
+      if (isSent.current) return shownOutcome.current;
       return isReady ? await change.send(entered, PREVIEW_METADATA) : undefined;
     },
     [debouncedValues, isReady, failure?.count],
@@ -79,12 +82,12 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   const apply = async (): Promise<void> => {
     if (isSent.current) return;
     isSent.current = true;
-    shownEffects.current = preview.data;
+    shownOutcome.current = preview.data;
     setApplying(true);
     try {
-      const effects = await change.send(entered, { by, reason, validateOnly: false });
+      const outcome = await change.send(entered, { by, reason, validateOnly: false });
       showDialog(null);
-      showChangeResult(...describeResult(change, entered, effects));
+      showChangeResult(describeResult(change, entered, outcome));
     } catch (error) {
       isSent.current = false;
       setApplying(false);
@@ -95,6 +98,7 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     renderChangeField(field, values[field.name] ?? '', (value) =>
       setValues((current) => ({ ...current, ...field.derive?.(value), [field.name]: value })),
     );
+  const { effects, warnings } = preview.data ?? NO_CHANGE;
   return h(Modal, {
     title: change.title,
     subject: change.subject,
@@ -110,29 +114,31 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
       ),
     ],
     command: formatCommand(change.toCommand(entered), reason),
-    submitLabel: listWarnings(preview.data).length > 0 ? `${change.title} anyway` : change.title,
+    submitLabel: warnings.length > 0 ? `${change.title} anyway` : change.title,
     isDangerous: change.isDangerous === true,
-    canSubmit: preview.error === undefined && preview.data !== undefined && preview.data.length > 0,
+    canSubmit: preview.error === undefined && effects.length + warnings.length > 0,
     isApplying,
     submit: () => void apply(),
   });
 }
 
 /** The result stays visible if the operator opens another page, so its title names what was changed. */
-function describeResult(
-  change: Change,
-  values: Values,
-  effects: readonly Effect[],
-): Parameters<Session['showChangeResult']> {
+function describeResult(change: Change, values: Values, outcome: Outcome): ChangeResult {
   const subject = values['domain'] ?? change.subject;
-  const warnings = listWarnings(effects);
-  if (warnings.length > 0) return [`Saved with a warning: ${subject}`, warnings, 'alert'];
-  if (effects.length === 0)
-    return ['Nothing changed', ['The preview was out of date. Check the history.']];
-  return [
-    `${change.successTitle}: ${subject}`,
-    effects.filter((effect) => typeof effect === 'string'),
-  ];
+  const warnings = listWarnings(outcome);
+  if (outcome.effects.length + warnings.length === 0)
+    return {
+      title: 'Nothing changed',
+      lines: ['The preview was out of date. Check the history.'],
+      isWarning: true,
+    };
+  const credit = buildSuggestedCredit(outcome);
+  return {
+    title: `${warnings.length > 0 ? 'Saved with a warning' : change.successTitle}: ${subject}`,
+    lines: [...warnings, ...outcome.effects],
+    isWarning: warnings.length > 0 || change.isBlock === true || leavesRejected(outcome),
+    action: credit && renderChangeButton(credit.title, () => credit, 'small'),
+  };
 }
 
 /** Drop-down values are not trimmed, because two rule names can differ only by a trailing space. */
@@ -145,19 +151,14 @@ function trimTypedValues(fields: readonly Field[], values: Values): Values {
   );
 }
 
-function renderPreview(
-  { data, error }: Polled<readonly Effect[] | undefined>,
-  isComplete: boolean,
-): Content {
+function renderPreview({ data, error }: Polled<Outcome | undefined>, isComplete: boolean): Content {
   if (error !== undefined) return renderNote('bad', describeError(error));
   if (data === undefined)
     return renderNote(
       'neutral',
       isComplete ? 'Checking…' : 'Fill in the fields to see the effect.',
     );
-  const effects = data
-    .filter((effect) => typeof effect === 'string')
-    .filter((text) => text !== NOTHING_CHANGED);
+  const effects = data.effects.filter((text) => text !== NOTHING_CHANGED);
   return [
     listWarnings(data).map((text) => renderNote('warning', text)),
     effects.length === 0

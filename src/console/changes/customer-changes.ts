@@ -1,27 +1,22 @@
-/** Defines the console's dialogs for the changes that `weir customer` and `weir counter` make. */
-import { createInvalidError, OperationError } from '../../core/operation-error.ts';
-import { getLimitName } from '../../core/rules/limit-name.ts';
+/** Defines the console's dialogs for the changes that `weir customer` makes. */
+import { formatCount } from '../../core/format-count.ts';
+import { parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { describeSkippedUndo } from '../../customers/records/removals.ts';
-import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type {
+  CommitImportResponse,
   Customer,
+  DeleteCustomerResponse,
   GetCustomerResponse,
   HistoryEntry,
 } from '../../gen/weir/admin/v1/customer_pb.ts';
-import { adminApi, customerApi } from '../api.ts';
+import { customerApi } from '../api.ts';
+import { formatImportCounts, formatRecord, getStoredLimitName } from '../format.ts';
 import {
-  formatImportCounts,
-  formatRecord,
-  getStoredLimitName,
-  groupDigits,
-  localizeTimes,
-} from '../format.ts';
-import {
-  addWarnings,
   type Change,
   type ChangeMetadata,
-  type Effect,
-  type Field,
+  NO_CHANGE,
+  type Outcome,
+  toOutcome,
   type Values,
 } from './change.ts';
 import { removeSeparators } from './override-changes.ts';
@@ -36,6 +31,11 @@ export interface DomainDescriptor {
   readonly entries: { key: string; value: string }[];
 }
 
+export function toDomainDescriptor(domain: string, descriptor: string): DomainDescriptor {
+  const entries = parseDescriptor(descriptor)?.entries ?? [];
+  return { domain, descriptor, entries: entries.map(({ key, value }) => ({ key, value })) };
+}
+
 export interface RecordChange {
   plan?: string;
   billingDay?: string;
@@ -47,74 +47,13 @@ export interface RecordChange {
   cancel?: string[];
 }
 
-/** `counters` must not be empty, and the first one is preselected. */
-export function buildCredit(
-  target: DomainDescriptor,
-  counters: readonly Counter[],
-  kind: 'reset' | 'credit',
-): Change {
-  const { domain, descriptor, entries } = target;
-  const choices = counters.map(
-    (counter) =>
-      [
-        counter.target?.rule ?? '',
-        `${getLimitName(counter)} (${groupDigits(counter.allows)})`,
-      ] as const,
-  );
-  const ruleField: Field = {
-    name: 'rule',
-    label: 'Limit',
-    initial: choices[0]?.[0] ?? '',
-    choices: choices.length > 1 ? [...choices, ['', 'All limits']] : choices,
-  };
-  const isReset = kind === 'reset';
-  return {
-    title: isReset ? 'Reset usage' : 'Refund hits',
-    subject: `${domain} ${descriptor}`,
-    successTitle: isReset ? 'Usage reset' : 'Hits refunded',
-    isDangerous: isReset,
-    fields: isReset ? [ruleField] : [ruleField, { name: 'hits', label: 'Hits', initial: '1' }],
-    toCommand: ({ rule = '', hits = '' }) => [
-      'counter',
-      kind,
-      domain,
-      descriptor,
-      ...(rule === '' ? [] : ['--limit', rule]),
-      ...(isReset ? [] : ['--hits', removeSeparators(hits)]),
-    ],
-    send: async ({ rule = '', hits = '' }, metadata) => {
-      const amount = isReset
-        ? ({ case: 'all', value: true } as const)
-        : ({ case: 'hits', value: parseHits(hits) } as const);
-      const response = await adminApi.creditCounters({
-        target: { domain, entries, rule },
-        amount,
-        ...metadata,
-      });
-      const isPartial =
-        !metadata.validateOnly && response.counters.some(({ unknown }) => unknown !== '');
-      if (isPartial)
-        throw new OperationError(
-          'unavailable',
-          `Only some limits changed. ${response.effects.join('; ')}`,
-        );
-      return response.effects;
-    },
-  };
-}
-
-function parseHits(text: string): number {
-  const digits = removeSeparators(text);
-  if (/^\d+$/.test(digits)) return Number(digits);
-  throw createInvalidError(`Invalid number of hits '${text}': expected a whole number.`);
-}
-
 export function buildBlock(target: DomainDescriptor, blocked: boolean): Change {
   return {
     title: blocked ? 'Block' : 'Unblock',
     subject: `${target.domain} ${target.descriptor}`,
     successTitle: blocked ? 'Customer blocked' : 'Customer unblocked',
     isDangerous: blocked,
+    isBlock: blocked,
     fields: [],
     toCommand: () => ['customer', blocked ? 'block' : 'unblock', target.domain, target.descriptor],
     send: (_values, metadata) => updateCustomer(target, { blocked }, metadata),
@@ -129,14 +68,8 @@ export function buildDelete({ domain, descriptor }: DomainDescriptor): Change {
     isDangerous: true,
     fields: [],
     toCommand: () => ['customer', 'delete', domain, descriptor],
-    send: async (_values, metadata) => {
-      const { before, effects } = await customerApi.deleteCustomer({
-        domain,
-        descriptor,
-        ...metadata,
-      });
-      return describeUpdate(before, undefined, effects);
-    },
+    send: async (_values, metadata) =>
+      describeUpdate(domain, await customerApi.deleteCustomer({ domain, descriptor, ...metadata })),
   };
 }
 
@@ -154,9 +87,17 @@ export function buildUndo({ domain, undoId }: HistoryEntry): Change {
         timeoutMs: COMMIT_TIMEOUT_MS,
       });
       const skip = skipped > 0 ? [describeSkippedUndo(skipped, skippedSample)] : [];
-      return [formatImportCounts(result?.counts), ...skip, ...(result?.warnings ?? [])];
+      return {
+        effects: [formatImportCounts(result?.counts), ...skip],
+        warnings: result === undefined ? [] : listImportWarnings(result),
+      };
     },
   };
+}
+
+export function listImportWarnings({ warnings, newCounters }: CommitImportResponse): string[] {
+  const billingDays = `The billing day of ${formatCount(newCounters, 'customer')} changes. Each continues on another counter, which is new unless the customer had that day earlier in the period.`;
+  return newCounters > 0 ? [...warnings, billingDays] : warnings;
 }
 
 /** Sends only the fields that the operator edits, so concurrent changes to other fields are kept. */
@@ -227,7 +168,9 @@ export function buildRecordChange(
       ...toCliOptions(diff(values)),
     ],
     send: async (values, metadata) =>
-      toCliOptions(diff(values)).length === 0 ? [] : updateCustomer(target, diff(values), metadata),
+      toCliOptions(diff(values)).length === 0
+        ? NO_CHANGE
+        : updateCustomer(target, diff(values), metadata),
   };
 }
 
@@ -250,17 +193,9 @@ export async function updateCustomer(
   { domain, descriptor }: DomainDescriptor,
   change: RecordChange,
   metadata: ChangeMetadata & { readonly requestId?: string },
-): Promise<Effect[]> {
-  const { before, after, effects, warnings } = await customerApi.updateCustomer({
-    domain,
-    descriptor,
-    change,
-    ...metadata,
-  });
-  return addWarnings(
-    describeUpdate(before, after, effects.map(localizeTimes)),
-    warnings.map(localizeTimes),
-  );
+): Promise<Outcome> {
+  const request = { domain, descriptor, change, ...metadata };
+  return describeUpdate(domain, await customerApi.updateCustomer(request));
 }
 
 export function describeRecord(customer: Customer | undefined): string {
@@ -268,12 +203,12 @@ export function describeRecord(customer: Customer | undefined): string {
 }
 
 function describeUpdate(
-  before: Customer | undefined,
-  after: Customer | undefined,
-  effects: string[],
-): string[] {
+  domain: string,
+  response: Omit<DeleteCustomerResponse, '$typeName'> & { readonly after?: Customer | undefined },
+): Outcome {
+  const { before, after, effects } = response;
   const [from, to] = [describeRecord(before), describeRecord(after)];
-  return from === to ? effects : [`${from} → ${to}`, ...effects];
+  return toOutcome(domain, from === to ? effects : [`${from} → ${to}`, ...effects], response);
 }
 
 function toCliOption(flag: string, value: string | undefined): string[] {

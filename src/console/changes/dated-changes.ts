@@ -2,7 +2,7 @@
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { DatedValue } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getStoredLimitName, groupDigits } from '../format.ts';
-import type { Change, Values } from './change.ts';
+import { type Change, leavesRejected, NO_CHANGE, type Values } from './change.ts';
 import {
   type DomainDescriptor,
   type RecordChange,
@@ -45,7 +45,7 @@ export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[
     send: async (values, metadata) =>
       values['from'] || values['until']
         ? updateCustomer(target, toPlanChange(values), metadata)
-        : [],
+        : NO_CHANGE,
   };
 }
 
@@ -90,11 +90,12 @@ export function buildCancel(target: DomainDescriptor, { value, until }: DatedVal
     isDangerous: true,
     fields: [],
     toCommand: () => ['customer', 'set', domain, descriptor, ...toCliOptions(change)],
-    // Ending the value is the purpose of this dialog, so it needs no warning.
-    send: async (_values, metadata) =>
-      (await updateCustomer(target, change, metadata)).map((effect) =>
-        typeof effect === 'string' ? effect : effect.warning,
-      ),
+    send: async (_values, metadata) => {
+      const outcome = await updateCustomer(target, change, metadata);
+      if (leavesRejected(outcome)) return outcome;
+      // Ending the value is the purpose of this dialog, so it needs no warning.
+      return { effects: [...outcome.effects, ...outcome.warnings], warnings: [] };
+    },
   };
 }
 

@@ -17,7 +17,7 @@ import { type Content, el } from '../element.ts';
 import { capitalize, formatImportCounts, formatNumber } from '../format.ts';
 import { useSession } from '../session.ts';
 import { formatCommand } from './change.ts';
-import { COMMIT_TIMEOUT_MS, describeRecord } from './customer-changes.ts';
+import { COMMIT_TIMEOUT_MS, describeRecord, listImportWarnings } from './customer-changes.ts';
 import { uploadFile } from './customer-file.ts';
 import {
   EMPTY_FORM,
@@ -166,7 +166,11 @@ function useImport(): {
       });
       openImportId.current = null;
       showDialog(null);
-      showChangeResult('Customers imported', [formatImportCounts(counts), ...warnings]);
+      showChangeResult({
+        title: 'Customers imported',
+        lines: [formatImportCounts(counts), ...warnings],
+        isWarning: warnings.length > 0,
+      });
     } catch (error) {
       await fail([describeChangeError(error)]);
     }
@@ -181,13 +185,9 @@ function renderStage(stage: Stage): Content {
     return stage.errors.length > 0
       ? renderNote('bad', renderLines(stage.errors))
       : renderNote('neutral', 'Nothing changes until you confirm the preview.');
-  const { counts, sample, newCounters, kept, keptBlocked, covered } = stage.preview;
+  const { counts, sample, kept, keptBlocked, covered } = stage.preview;
   const removed = counts?.removed ?? 0;
-  const warnings = [...stage.upload.notices, ...stage.preview.warnings];
-  if (newCounters > 0)
-    warnings.push(
-      `The import changes the billing day of ${formatCount(newCounters, 'customer')}. Each change starts a new counter.`,
-    );
+  const warnings = [...stage.upload.notices, ...listImportWarnings(stage.preview)];
   return [
     renderNote(
       'accent',

@@ -7,13 +7,7 @@ import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { adminApi } from '../api.ts';
 import { formatDateTime, formatEffect, groupDigits, isBlockingOverride } from '../format.ts';
-import {
-  addWarnings,
-  type Change,
-  type ChangeMetadata,
-  type Effect,
-  type Field,
-} from './change.ts';
+import { type Change, type ChangeMetadata, type Field, type Outcome, toOutcome } from './change.ts';
 
 export interface ChangeTarget {
   readonly domain: string;
@@ -21,12 +15,16 @@ export interface ChangeTarget {
   readonly entries: { key: string; value: string }[];
 }
 
-export interface LimitChoice {
-  readonly rule: string;
+export interface LimitChoice extends ChangeTarget {
   readonly name: string;
+  /** The limit that is enforced now. */
   readonly allows: string;
+  /** The prefilled new limit. */
+  readonly suggested: string;
 }
 
+/** As the `rule` of a clear, this selects a descriptor's block and leaves its other overrides. */
+const BLOCK_SELECTOR = '0';
 const CLEARED_LISTED_MAX = 5;
 const DURATION: Field = {
   name: 'duration',
@@ -37,49 +35,46 @@ const DURATION: Field = {
 };
 
 /** `limits` must not be empty. The first one is preselected. */
-export function buildLimitOverride(
-  base: Omit<ChangeTarget, 'rule'>,
-  limits: readonly LimitChoice[],
-): Change {
-  const doubleLimit = (rule: string): string =>
-    (limits.find((limit) => limit.rule === rule)?.allows ?? '').replace(
-      /^(\d+)(?: at once)?/,
-      (_text, digits: string) => String(2 * Number(digits)),
-    );
-  const firstRule = limits[0]?.rule ?? '';
-  const ruleField: Field = {
-    name: 'rule',
+export function buildLimitOverride(subject: string, limits: readonly LimitChoice[]): Change {
+  const findLimit = (index = '0'): LimitChoice => limits[Number(index)] as LimitChoice;
+  const limitField: Field = {
+    name: 'limit',
     label: 'Limit',
-    initial: firstRule,
-    choices: limits.map(({ rule, name, allows }) => [rule, `${name} (${groupDigits(allows)})`]),
-    derive: (rule) => ({ amount: doubleLimit(rule) }),
+    initial: '0',
+    choices: limits.map(({ name, allows }, index) => [
+      String(index),
+      `${name} (${groupDigits(allows)})`,
+    ]),
+    derive: (index) => ({ amount: findLimit(index).suggested }),
   };
   const amountField = {
     name: 'amount',
     label: 'New limit',
-    initial: doubleLimit(firstRule),
-    hint: 'A number, or a factor such as 2x.',
+    initial: findLimit().suggested,
+    hint: 'A number, or a factor such as 2x. A factor multiplies the limit without overrides.',
   };
   return {
     title: 'Override limit',
-    subject: formatTarget(base),
+    subject,
     successTitle: 'Override set',
-    fields: [ruleField, amountField, DURATION],
-    toCommand: ({ rule = '', amount = '', duration = '' }) => {
-      const effect = parseAmount(amount);
-      const prefix = base.entries.length > 0 ? `${rule}=` : '';
+    fields: [limitField, amountField, DURATION],
+    toCommand: ({ limit, amount = '', duration = '' }) => {
+      const [target, effect] = [findLimit(limit), parseAmount(amount)];
+      const prefix = target.entries.length > 0 && target.rule !== '' ? `${target.rule}=` : '';
       return [
         'override',
         'set',
-        ...toArguments({ ...base, rule }),
+        ...toArguments(target),
         `--${effect.case}`,
         `${prefix}${effect.value}`,
         '--for',
         duration,
       ];
     },
-    send: ({ rule = '', amount = '', duration = '' }, metadata) =>
-      setOverride({ ...base, rule }, parseAmount(amount), duration, metadata),
+    send: ({ limit, amount = '', duration = '' }, metadata) => {
+      const { domain, rule, entries } = findLimit(limit);
+      return setOverride({ domain, rule, entries }, parseAmount(amount), duration, metadata);
+    },
   };
 }
 
@@ -91,6 +86,7 @@ export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
     subject: formatTarget(target),
     successTitle: 'Client blocked',
     isDangerous: true,
+    isBlock: true,
     fields: [DURATION],
     toCommand: ({ duration = '' }) => [
       'override',
@@ -147,13 +143,15 @@ export function buildModeOverride(domains: readonly string[], initialDomain: str
 }
 
 export function buildClear(override: Override): Change {
-  const { domain = '', rule = '', entries = [] } = override.target ?? {};
+  const { domain = '', rule: named = '', entries = [] } = override.target ?? {};
+  const isBlock = isBlockingOverride(override);
+  const rule = isBlock ? BLOCK_SELECTOR : named;
   const target = { domain, rule, entries };
   const limitArguments = entries.length > 0 && rule !== '' ? ['--limit', rule] : [];
   return {
-    title: isBlockingOverride(override) ? 'Unblock' : 'Clear override',
+    title: isBlock ? 'Unblock' : 'Clear override',
     subject: formatTarget({ ...target, rule: override.displayName }),
-    successTitle: 'Override cleared',
+    successTitle: isBlock ? 'Block lifted' : 'Override cleared',
     fields: [],
     toCommand: () => ['override', 'clear', ...toArguments(target), ...limitArguments],
     send: (_values, metadata) => clearOverrides(target, false, metadata),
@@ -206,37 +204,39 @@ async function setOverride(
   effect: Override['effect'],
   duration: string,
   { by, reason, validateOnly }: ChangeMetadata,
-): Promise<Effect[]> {
+): Promise<Outcome> {
   const durationMs = parseGoDuration(duration);
   if (durationMs === null || durationMs <= 0)
     throw createInvalidError(
       `Invalid duration '${duration}': expected a duration such as 30m or 2h, up to 24h.`,
     );
   const lasts = durationFromMs(Math.round(durationMs));
-  const { effects, until, warnings } = await adminApi.setOverride({
+  const response = await adminApi.setOverride({
     override: { target, effect, by, reason },
     lasts,
     validateOnly,
   });
+  const { effects, until } = response;
   const expiry = until === undefined ? [] : [`expires on ${formatDateTime(until)}`];
-  return addWarnings([...effects, ...expiry], warnings);
+  return toOutcome(target.domain, [...effects, ...expiry], response);
 }
 
 async function clearOverrides(
   target: ChangeTarget,
   all: boolean,
   metadata: ChangeMetadata,
-): Promise<Effect[]> {
-  const { cleared, clearedTotal, warnings } = await adminApi.clearOverrides({
+): Promise<Outcome> {
+  const response = await adminApi.clearOverrides({
     target,
     all,
     maxListed: CLEARED_LISTED_MAX,
     ...metadata,
   });
+  const { cleared, clearedTotal } = response;
   const texts = cleared.map(
     (override) =>
       `${formatTarget({ ...(override.target ?? target), rule: override.displayName })}: removes “${formatEffect(override)}”`,
   );
   if (clearedTotal > texts.length) texts.push(`and ${clearedTotal - texts.length} more`);
-  return addWarnings(texts, warnings);
+  return toOutcome(target.domain, texts, response);
 }

@@ -144,7 +144,7 @@ function useDownload(domain: string): {
         signal: unmountController.signal,
         report: setRows,
       });
-      showChangeResult(`Exported ${formatCount(count, 'customer')}`, []);
+      showChangeResult({ title: `Exported ${formatCount(count, 'customer')}`, lines: [] });
     } catch (error) {
       setFailure(describeError(error));
     }
@@ -187,12 +187,10 @@ function renderSummary(summary: GetCustomerSummaryResponse | undefined): JSX.Ele
   );
 }
 
-/** Shows the plan that applies now. */
-export function renderPlan({ plan, datedValues }: Customer, none: string): Content {
-  const dated = datedValues.find(({ value, active }) => active && value.case === 'plan')?.value;
-  const current = dated?.case === 'plan' ? dated.value : plan;
-  const badge = current === '' ? none : renderBadge(current, 'accent');
-  return current === plan ? badge : [badge, ` then ${plan || 'no plan'}`];
+/** Shows the plan that applies now, and the one that follows. */
+export function renderPlan({ currentPlan, nextPlan }: Customer, none: string): Content {
+  const badge = currentPlan === '' ? none : renderBadge(currentPlan, 'accent');
+  return nextPlan === undefined ? badge : [badge, ` then ${nextPlan || 'no plan'}`];
 }
 
 export function formatOwnLimits({ limits }: Customer): string {

@@ -1,0 +1,184 @@
+/** The buttons at the top of a client's page. What they preselect follows the API's verdict. */
+
+import { getLimitName } from '../../core/rules/limit-name.ts';
+import { findAnyKeyValue, formatDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type {
+  Counter,
+  GetCountersResponse,
+  NextRequest,
+  Override,
+} from '../../gen/weir/admin/v1/admin_pb.ts';
+import type { GetCustomerResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
+import type { Change } from '../changes/change.ts';
+import { renderChangeButton } from '../changes/change-dialog.ts';
+import {
+  buildBlock,
+  buildRecordChange,
+  type DomainDescriptor,
+  toDomainDescriptor,
+} from '../changes/customer-changes.ts';
+import { buildDatedPlan, buildTopUp } from '../changes/dated-changes.ts';
+import { buildLift } from '../changes/lockout-changes.ts';
+import {
+  buildClear,
+  buildLimitOverride,
+  buildTemporaryBlock,
+  type LimitChoice,
+} from '../changes/override-changes.ts';
+import type { Content } from '../element.ts';
+import { isBlockingOverride } from '../format.ts';
+import type { Polled } from '../polling.ts';
+import { selectNextRequest } from './verdict.ts';
+
+/** The customer that plans, top-ups and blocks apply to. */
+export interface Owner {
+  readonly target: DomainDescriptor;
+  readonly polled: Polled<GetCustomerResponse | undefined>;
+  /** The page shows only one of the customer's longer descriptors. */
+  readonly isMeterPage: boolean;
+}
+
+interface Client {
+  readonly shown: DomainDescriptor;
+  readonly usage: GetCountersResponse | undefined;
+  /** The counters of longer descriptors. */
+  readonly others: readonly Counter[];
+  readonly record: GetCustomerResponse | undefined;
+  /** Null if there is no store for customer records. */
+  readonly owner: Owner | null;
+}
+
+export function renderClientActions(client: Client): Content {
+  const { usage, others, owner } = client;
+  const next = selectNextRequest(usage?.nextRequests ?? []);
+  const counters = [...(usage?.counters ?? []), ...others.filter((other) => !isPattern(other))];
+  return [
+    renderLimitActions(client.shown, sortDecidingFirst(counters, next), next),
+    owner !== null && renderPlanActions(owner, next),
+    renderBlockActions(client),
+  ];
+}
+
+/** Whether the counter stands for many values, such as `model=*`. */
+export function isPattern({ used, unknown }: Counter): boolean {
+  return used === undefined && unknown === '';
+}
+
+export function locateCounter({ target }: Counter): DomainDescriptor {
+  return toDomainDescriptor(target?.domain ?? '', formatDescriptor(target?.entries ?? []));
+}
+
+export function toLimitChoice(counter: Counter): LimitChoice {
+  const { domain, entries } = locateCounter(counter);
+  const { target, allows, suggestedLimit: suggested } = counter;
+  const rule = target?.rule ?? '';
+  return { domain, entries, rule, name: getLimitName(counter), allows, suggested };
+}
+
+/** Dialogs preselect the first counter. */
+function sortDecidingFirst(counters: readonly Counter[], next: NextRequest | undefined): Counter[] {
+  const rule = next?.outcome === 'rejected' ? next.rule : null;
+  const decides = ({ target }: Counter): number => Number(target?.rule === rule);
+  return counters.toSorted((a, b) => decides(b) - decides(a));
+}
+
+function renderLimitActions(
+  { domain, descriptor }: DomainDescriptor,
+  counters: readonly Counter[],
+  next: NextRequest | undefined,
+): Content {
+  const lockedOut = counters.find(({ blockedUntil }) => blockedUntil !== undefined);
+  return [
+    lockedOut !== undefined &&
+      renderChangeButton(
+        'Lift lockout',
+        () => buildLift(domain, locateCounter(lockedOut).descriptor),
+        'primary',
+      ),
+    counters.length > 0 &&
+      renderChangeButton(
+        'Override limit',
+        () => buildLimitOverride(`${domain} ${descriptor}`, listRaises(counters)),
+        next?.cause === 'block' || lockedOut ? '' : 'primary',
+      ),
+  ];
+}
+
+/** If several limits of a descriptor are exhausted, raising one does not let the client in, so a factor for all comes first. */
+function listRaises(counters: readonly Counter[]): LimitChoice[] {
+  const choices = counters.map(toLimitChoice);
+  const { descriptor } = locateCounter(counters[0] as Counter);
+  const exhausted = counters
+    .filter((counter) => locateCounter(counter).descriptor === descriptor)
+    .filter(({ isOver, isTrial, isBlocked }) => isOver && !isTrial && !isBlocked)
+    .map(toLimitChoice);
+  const factor = Math.max(
+    ...exhausted.map(({ suggested, allows }) =>
+      Math.ceil(Number.parseInt(suggested, 10) / Number.parseInt(allows, 10)),
+    ),
+  );
+  const [first, second] = exhausted;
+  if (first === undefined || second === undefined || !Number.isFinite(factor)) return choices;
+  const allows = `exhausted: ${exhausted.map(({ name }) => name).join(', ')}`;
+  return [{ ...first, rule: '', name: 'All limits', allows, suggested: `${factor}x` }, ...choices];
+}
+
+function renderPlanActions(
+  { target, polled: { data: record } }: Owner,
+  next: NextRequest | undefined,
+): Content {
+  if (record === undefined) return null;
+  const counters = [...record.counters, ...record.coveredCounters];
+  const named = sortDecidingFirst(counters, next).filter(({ fromRequest }) => !fromRequest);
+  return [
+    counters.length > 0 &&
+      renderChangeButton('Change plan', () => buildRecordChange(target, record)),
+    record.plans.length > 0 &&
+      renderChangeButton('Schedule plan', () => buildDatedPlan(target, record.plans)),
+    named.length > 0 && renderChangeButton('Top up', () => buildTopUp(target, named)),
+  ];
+}
+
+function renderBlockActions(client: Client): Content {
+  const { shown, usage, others, record, owner } = client;
+  const [unblock] = listUnblocks(client);
+  // If only a longer descriptor is blocked, the page offers both buttons.
+  const isBlocked =
+    usage?.nextRequests[0]?.cause === 'block' ||
+    [record, owner?.polled.data].some((known) => known?.customer?.blocked);
+  const hasLimits = (usage?.counters.length ?? 0) + others.length > 0;
+  return [
+    unblock !== undefined && renderChangeButton('Unblock', () => unblock, 'primary'),
+    !isBlocked &&
+      hasLimits &&
+      renderChangeButton(
+        'Block',
+        () => (owner === null ? buildTemporaryBlock(shown) : buildBlock(owner.target, true)),
+        'caution',
+      ),
+  ];
+}
+
+/**
+ * Each block has its own author and reason, so a dialog lifts only one, and those that cover other clients come last. The
+ * list includes stored blocks that reject nothing now, as in an open domain.
+ */
+function listUnblocks({ shown, usage, record, owner }: Client): Change[] {
+  const nextRequests = usage?.nextRequests ?? [];
+  const records = [
+    ...[record, owner?.polled.data].flatMap((known) =>
+      known?.customer?.blocked ? known.customer.descriptor : [],
+    ),
+    ...nextRequests.flatMap(({ blockedRecords }) => blockedRecords),
+  ];
+  const isWide = ({ target }: Override): number =>
+    Number(findAnyKeyValue(target?.entries) !== null);
+  const overrides = [
+    ...nextRequests.flatMap(({ blocks }) => blocks),
+    ...(record?.overrides.filter(isBlockingOverride) ?? []),
+  ];
+  return [
+    ...records.map((blocked) => buildBlock(toDomainDescriptor(shown.domain, blocked), false)),
+    ...overrides.toSorted((a, b) => isWide(a) - isWide(b)).map(buildClear),
+  ];
+}
