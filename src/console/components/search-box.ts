@@ -2,9 +2,12 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { RefusedKey } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { customerApi, describeError, ruleApi } from '../api.ts';
 import { el } from '../element.ts';
 import { useDebounced, usePoll } from '../polling.ts';
-import { findSuggestions, type Suggestion } from '../search.ts';
+import { formatLink } from '../route.ts';
+import { findSuggestions, type SearchResult } from '../search/find-suggestions.ts';
+import { isSafeDefault, type Suggestion } from '../search/ranking.ts';
 import { useSession } from '../session.ts';
 import { renderIcon } from './icons.ts';
 
@@ -13,12 +16,19 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
   const input = useRef<HTMLInputElement>(null);
   const [text, setText] = useState('');
   const [isFocused, setFocused] = useState(false);
-  const [activeIndex, setActiveIndex] = useState(0);
+  const [chosenIndex, setChosenIndex] = useState<number | null>(null);
   // Remembers that Enter was pressed, because the suggestions may not have arrived yet.
   const [isSubmitted, setSubmitted] = useState(false);
   const query = useDebounced(text.trim());
+  const { domains, hasCustomerStore } = caller;
+  const sources = {
+    domains,
+    ruleApi,
+    customerApi: hasCustomerStore ? customerApi : null,
+    rejected,
+  };
   const { data } = usePoll(
-    async (signal) => (query === '' ? undefined : findSuggestions(query, caller, rejected, signal)),
+    async (signal) => (query === '' ? undefined : findSuggestions(query, { ...sources, signal })),
     [query],
     null,
   );
@@ -26,34 +36,36 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
   const suggestions = result?.suggestions ?? [];
   const changeText = (value: string): void => {
     setText(value);
-    setActiveIndex(0);
+    setChosenIndex(null);
     setSubmitted(false);
   };
-  const open = ({ href }: Suggestion): void => {
+  const open = ({ view, params }: Suggestion): void => {
     changeText('');
-    location.hash = href;
+    location.hash = formatLink(view, params);
   };
+  const activeIndex = chosenIndex ?? (suggestions.slice(0, 1).some(isSafeDefault) ? 0 : -1);
   const active = suggestions[activeIndex];
   useEffect(() => {
-    if (isSubmitted && active !== undefined) open(active);
-  }, [isSubmitted, active]);
+    if (!isSubmitted || result === undefined) return;
+    if (active === undefined) setSubmitted(false);
+    else open(active);
+  }, [isSubmitted, result]);
+  useEffect(() => {
+    document.getElementById(`suggestion-${activeIndex}`)?.scrollIntoView({ block: 'nearest' });
+  }, [activeIndex]);
   useSlashKey(() => input.current?.focus());
   const onKeyDown = (event: KeyboardEvent): void => {
-    const step = { ArrowDown: 1, ArrowUp: suggestions.length - 1 }[event.key];
+    const step = { ArrowDown: 1, ArrowUp: active ? -1 : 0 }[event.key];
     if (event.key === 'Enter') setSubmitted(true);
     else if (event.key === 'Escape') changeText('');
     else if (step !== undefined && suggestions.length > 0)
-      setActiveIndex((activeIndex + step) % suggestions.length);
+      setChosenIndex((activeIndex + step + suggestions.length) % suggestions.length);
     else return;
     event.preventDefault();
   };
   const isOpen = isFocused && text.trim() !== '';
-  const hasList = isOpen && active !== undefined;
-  const status =
-    result === undefined
-      ? 'Searching…'
-      : (result.problem ??
-        (!hasList && 'No matches. Try an ID, an IP address, a rule or key=value.'));
+  const hasList = isOpen && suggestions.length > 0;
+  const status = describeStatus(result, active);
   return el(
     'div.search',
     renderIcon('search'),
@@ -69,7 +81,7 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
       'aria-autocomplete': 'list',
       'aria-expanded': hasList,
       'aria-controls': hasList ? 'suggestions' : undefined,
-      'aria-activedescendant': hasList ? `suggestion-${activeIndex}` : undefined,
+      'aria-activedescendant': hasList && active ? `suggestion-${activeIndex}` : undefined,
       onInput: (event) => changeText(event.currentTarget.value),
       onFocus: () => setFocused(true),
       onBlur: () => setFocused(false),
@@ -83,6 +95,18 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
         status && el('p.muted', status),
       ),
   );
+}
+
+function describeStatus(
+  result: SearchResult | undefined,
+  active: Suggestion | undefined,
+): string | null {
+  if (result === undefined) return 'Searching…';
+  const { suggestions, failures, problem } = result;
+  if (failures.length > 0) return describeError(failures[0]);
+  if (suggestions.length === 0)
+    return problem ?? 'No matches. Try an ID, an IP address, a rule or key=value.';
+  return active === undefined ? `No exact match. ${problem ?? 'Choose a suggestion.'}` : problem;
 }
 
 function renderSuggestions(
@@ -102,7 +126,7 @@ function renderSuggestions(
         onClick: () => open(suggestion),
       },
       el('span.name', suggestion.title),
-      el('small', [suggestion.domain, suggestion.detail].filter(Boolean).join(' · ')),
+      el('small', `${suggestion.params.domain} · ${suggestion.detail}`),
     ),
   );
   return el('ul', { id: 'suggestions', role: 'listbox', 'aria-label': 'Suggestions' }, options);

@@ -35,6 +35,20 @@ test('applies each tail filter', () => {
   expect(sampled({ domain: 'other' })).toEqual([]);
   expect(sampled({ entries: [{ key: 'a', value: '' }] })).toHaveLength(3);
   expect(sampled({ entries: [{ key: 'a', value: '2' }] })).toEqual(['ok a=2']);
+  expect(sampled({ entries: [{ key: '*', value: '2' }] })).toEqual(['ok a=2']);
+  expect(sampled({ entries: [{ key: '*', value: 'b' }] })).toEqual(['ok b=1']);
+});
+
+test('a filter by address matches the networks that contain the address, except /0', () => {
+  const sampler = new DecisionSampler(null, 0);
+  const world = createWorld([{ key: 'a', limit: '9/hour' }], { decisionObserver: sampler });
+  const tails = { x: { ...ALL, entries: [{ key: '*', value: '192.0.2.7' }] } };
+  const matching = ['192.0.2.7', '192.0.2.7/32', '192.0.2.0/24'];
+  sampler.poll({ tails });
+  for (const value of [...matching, '192.0.2.77', '192.0.3.0/24', '0.0.0.0/0'])
+    world.ask(`a=${value}`);
+  const sampled = sampler.poll({ tails }).decisions['x'] ?? [];
+  expect(sampled.map(({ counters }) => counters[0]?.entries[0]?.value)).toEqual(matching);
 });
 
 test('a flood of rejected clients is sampled, so that few of them cost a hash of their value', {
