@@ -70,9 +70,15 @@ export function formatDateTime(time: Timestamp): string {
   return DATE_TIME.format(timestampMs(time));
 }
 
-/** Formats how far `time` is in the past or the future, such as `90 minutes`. */
-export function formatDistance(time: Timestamp): string {
-  return formatRoughDuration(Math.ceil(Math.abs(timestampMs(time) - Date.now()) / 1000));
+/** Formats how long ago `time` was, such as `90 minutes`. The replica's clock can be ahead of the browser's. */
+export function formatAge(time: Timestamp): string {
+  return formatRoughDuration(Math.max(0, Math.ceil((Date.now() - timestampMs(time)) / 1000)));
+}
+
+/** Returns null if `time` has passed. */
+export function formatTimeLeft(time: Timestamp): string | null {
+  const seconds = Math.ceil((timestampMs(time) - Date.now()) / 1000);
+  return seconds > 0 ? formatRoughDuration(seconds) : null;
 }
 
 /** Returns the name under which a customer record stores its own value for the limit. */

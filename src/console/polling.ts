@@ -2,6 +2,7 @@
 import { Code, ConnectError } from '@connectrpc/connect';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { isMissingResponse } from './api.ts';
+import { readPageTokens, replacePage, useRoute } from './route.ts';
 import { useSession } from './session.ts';
 
 export const REFRESH_MS = 2000;
@@ -16,6 +17,14 @@ export interface Polled<T> {
   /** The latest result for the current inputs. It remains after an error. */
   readonly data?: T | undefined;
   readonly error?: ConnectError | undefined;
+  /** When `data` arrived, by the browser's clock. */
+  readonly readAtMs?: number | undefined;
+}
+
+export interface Refreshable<T> extends Polled<T> {
+  /** Calls `load` now. The old data remains until the result arrives. */
+  readonly refresh: () => void;
+  readonly isRefreshing: boolean;
 }
 
 /**
@@ -28,10 +37,12 @@ export function usePoll<T>(
   inputs: readonly unknown[],
   intervalMs: number | null = REFRESH_MS,
   { ignoresPause = false } = {},
-): Polled<T> {
-  const { isPollingPaused, revision } = useSession();
-  const key = JSON.stringify(inputs);
-  const [state, setState] = useState<Polled<T> & { readonly key?: string }>({});
+): Refreshable<T> {
+  const { caller, isPollingPaused, revision } = useSession();
+  // A token that loses a domain must not keep seeing that domain's data.
+  const key = JSON.stringify([inputs, caller.isRestricted && caller.domains]);
+  const [refreshes, setRefreshes] = useState(0);
+  const [state, setState] = useState<Polled<T> & { key?: string; refreshes?: number }>({});
   const isPollingPausedRef = useRef(isPollingPaused);
   isPollingPausedRef.current = isPollingPaused && !ignoresPause;
   useEffect(() => {
@@ -46,13 +57,14 @@ export function usePoll<T>(
     };
     const run = async (): Promise<void> => {
       const result: Polled<T> = await load(signal).then(
-        (data) => ({ data }),
+        (data) => ({ data, readAtMs: Date.now() }),
         (error: unknown) => ({ error: ConnectError.from(error) }),
       );
       if (signal.aborted) return;
       setState((previous) => ({
         key,
-        data: previous.key === key ? previous.data : undefined,
+        refreshes,
+        ...(previous.key === key && { data: previous.data, readAtMs: previous.readAtMs }),
         ...result,
       }));
       if (result.error !== undefined && isTransient(result.error))
@@ -64,11 +76,15 @@ export function usePoll<T>(
       controller.abort();
       clearTimeout(timer);
     };
-  }, [key, revision, intervalMs]);
-  return state.key === key ? state : {};
+  }, [key, revision, refreshes, intervalMs]);
+  return {
+    ...(state.key === key && state),
+    refresh: () => setRefreshes(refreshes + 1),
+    isRefreshing: state.key !== key || state.refreshes !== refreshes,
+  };
 }
 
-function isTransient(error: ConnectError): boolean {
+export function isTransient(error: ConnectError): boolean {
   return error.code === Code.Unavailable || isMissingResponse(error);
 }
 
@@ -77,22 +93,24 @@ export interface Page<T> {
   readonly nextPageToken: string;
 }
 
-export interface Paged<P> extends Polled<P> {
+export interface Paged<P> extends Refreshable<P> {
   readonly pageNumber: number;
   /** `showPrevious` is null on the first page, and `showNext` on the last. */
   readonly showPrevious: (() => void) | null;
   readonly showNext: (() => void) | null;
 }
 
+/** The page is kept in the URL, so a view can have only one paged list. */
 export function usePages<P extends Page<unknown>>(
   load: (pageToken: string, signal: AbortSignal) => Promise<P>,
   inputs: readonly unknown[],
   intervalMs: number | null,
 ): Paged<P> {
-  const key = JSON.stringify(inputs);
-  const [visited, setVisited] = useState({ key, tokens: [] as readonly string[] });
-  const tokens = visited.key === key ? visited.tokens : [];
-  const token = tokens.at(-1) ?? '';
+  const route = useRoute();
+  const { token = '', page: number } = route.params;
+  const pageNumber = token === '' ? 1 : Number(number) || 2;
+  const turn = (step: number, edit: (tokens: readonly string[]) => readonly string[]) => (): void =>
+    replacePage(route, pageNumber + step, edit(readPageTokens(route.params)));
   const fillPage = async (signal: AbortSignal): Promise<P> => {
     let page = await load(token, signal);
     for (let calls = 1; calls < CALLS_PER_PAGE_MAX; calls++) {
@@ -102,14 +120,13 @@ export function usePages<P extends Page<unknown>>(
     }
     return page;
   };
-  const polled = usePoll(fillPage, [key, token], intervalMs);
+  const polled = usePoll(fillPage, [inputs, token], intervalMs);
   const next = polled.data?.nextPageToken ?? '';
   return {
     ...polled,
-    pageNumber: tokens.length + 1,
-    showPrevious:
-      tokens.length === 0 ? null : () => setVisited({ key, tokens: tokens.slice(0, -1) }),
-    showNext: next === '' ? null : () => setVisited({ key, tokens: [...tokens, next] }),
+    pageNumber,
+    showPrevious: token === '' ? null : turn(-1, (tokens) => tokens.slice(0, -1)),
+    showNext: next === '' ? null : turn(1, (tokens) => [...tokens, next]),
   };
 }
 

@@ -22,8 +22,8 @@ export interface UsageListing {
   /** Most usage first. */
   readonly rows: readonly Usage[];
   readonly summary: UsageSummary;
-  readonly csvParts: string[];
-  readonly atMs: number;
+  /** Returns the parts of a CSV file with the rows that `search` selects. */
+  readonly formatCsvParts: (search: string) => string[];
 }
 
 export async function loadUsage(
@@ -34,9 +34,7 @@ export async function loadUsage(
   if (selection === null)
     throw createInvalidError(`'${period}' is not a period. Choose another one.`);
   const summary = new UsageSummary(createTextSet);
-  const toCsvRows = createUsageCsv(limit);
-  const rows: Usage[] = [];
-  const csvParts: string[] = [];
+  const pages: { readonly usages: Usage[]; readonly keys: readonly string[] | null }[] = [];
   const request = { domain, limit, ...selection };
   for await (const page of fetchPages(usageApi.listUsage, request, { signal })) {
     const added = summary.addPage(page);
@@ -46,11 +44,23 @@ export async function loadUsage(
         `the console holds at most ${formatNumber(USAGE_ROWS_MAX)} rows. To export all rows, run the command below.`,
       );
     const usages = added.indexes.map((index) => page.usages[index] as Usage);
-    for (const usage of usages) rows.push(usage);
-    csvParts.push(formatCsv(toCsvRows(usages, added.keys)));
+    pages.push({ usages, keys: added.keys });
     report(summary.total);
   }
-  return { rows: rows.sort(compareUsage), summary, csvParts, atMs: Date.now() };
+  const formatCsvParts = (search: string): string[] => {
+    const toCsvRows = createUsageCsv(limit);
+    return pages.map(({ usages, keys }) => formatCsv(toCsvRows(filterUsage(usages, search), keys)));
+  };
+  return {
+    rows: pages.flatMap(({ usages }) => usages).sort(compareUsage),
+    summary,
+    formatCsvParts,
+  };
+}
+
+export function filterUsage(rows: readonly Usage[], search: string): Usage[] {
+  const needle = search.trim().toLowerCase();
+  return rows.filter(({ descriptor }) => descriptor.toLowerCase().includes(needle));
 }
 
 function createTextSet(): { add(text: string): boolean } {

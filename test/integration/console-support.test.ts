@@ -261,7 +261,15 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await page.getByLabel('Filter customers').fill('IMG');
       await see(EVIL_SHOWN);
       await audit();
-      const [download] = await Promise.all([page.waitForEvent('download'), click('Export CSV')]);
+      const save = async () => {
+        const [download] = await Promise.all([page.waitForEvent('download'), click('Export CSV')]);
+        return readFileSync(await download.path(), 'utf8');
+      };
+      expect((await save()).trimEnd().split('\n')).toHaveLength(2);
+      await page.getByLabel('Filter customers').fill('');
+      await client.set(template.replace('acme', 'late'), '1');
+      const saved = await save();
+      expect(saved).toContain('customer=late');
       const command = (await page.locator('pre').textContent())?.split(' ').slice(1) ?? [];
       let expected = '';
       const write = (text: string) => Promise.resolve(void (expected += text));
@@ -270,12 +278,12 @@ describeWithChromium('support in the console', (chromiumPath) =>
         output: { write, print: () => {}, printError: () => {} },
       });
       expect(expected).toMatch(/,'=1\+1\n/);
-      expect(readFileSync(await download.path(), 'utf8')).toBe(expected);
+      expect(saved).toBe(expected);
 
       let pages = 0;
       await page.route('**/ListUsage', (route) => (++pages > 1 ? route.abort() : route.continue()));
       await click('Refresh');
-      await see('Cannot load this data');
+      await see('This data is out of date');
       expect(await page.getByRole('button', { name: 'Export CSV' }).isDisabled()).toBe(true);
       await visit('Overview');
       await see('2 of 2');

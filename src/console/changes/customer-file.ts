@@ -18,6 +18,15 @@ export interface Progress {
   readonly report: (rows: number) => void;
 }
 
+/** The fields of ListCustomersRequest that select customers. */
+export interface CustomerFilter {
+  readonly domain: string;
+  readonly search: string;
+  readonly plan?: string;
+  readonly blocked?: boolean;
+  readonly orphaned?: boolean;
+}
+
 /** Throws a TableError if the file is unreadable or not a text table. */
 export async function uploadFile(
   file: File,
@@ -48,13 +57,13 @@ async function* readChunks(file: File): AsyncGenerator<Uint8Array> {
 
 /** Resolves with the number of customers. Nothing is saved unless the listing is complete. */
 export async function downloadCustomers(
-  domain: string,
+  filter: CustomerFilter,
   { signal, report }: Progress,
 ): Promise<number> {
   const parts = [new Blob([formatCsv([EXPORT_TITLES])])];
   // A concurrent change can make the listing repeat a customer. Skip repeats, because an import rejects them.
   const seen = new Set<string>();
-  const request = { domain, pageSize: EXPORT_PAGE_SIZE };
+  const request = { ...filter, pageSize: EXPORT_PAGE_SIZE };
   for await (const page of fetchPages(customerApi.listCustomers, request, { signal })) {
     const unseen = page.customers.filter(
       ({ descriptor }) => !seen.has(descriptor) && seen.add(descriptor),
@@ -62,14 +71,16 @@ export async function downloadCustomers(
     parts.push(new Blob([formatCsv(unseen.map(toExportRow))]));
     report(seen.size);
   }
-  saveCsv(`${domain}-customers.csv`, parts);
+  const { domain, search, ...conditions } = filter;
+  saveCsv(`${domain}-customers`, search !== '' || Object.keys(conditions).length > 0, parts);
   return seen.size;
 }
 
-export function saveCsv(name: string, parts: BlobPart[]): void {
+/** The name says if the file is filtered, because an import or a bill would take it for the whole list. */
+export function saveCsv(name: string, isFiltered: boolean, parts: BlobPart[]): void {
   const link = document.createElement('a');
   link.href = URL.createObjectURL(new Blob(parts, { type: 'text/csv' }));
-  link.download = name;
+  link.download = `${name}${isFiltered ? '-filtered' : ''}.csv`;
   link.click();
   URL.revokeObjectURL(link.href);
 }

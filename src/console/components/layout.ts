@@ -6,8 +6,8 @@ import { shortenNames } from '../../core/short-names.ts';
 import { describeError } from '../api.ts';
 import { type Content, el } from '../element.ts';
 import type { Fleet } from '../fleet.ts';
-import { formatDateTime, formatDistance, formatNumber } from '../format.ts';
-import type { Paged, Polled } from '../polling.ts';
+import { formatAge, formatDateTime, formatNumber, formatTimeLeft } from '../format.ts';
+import type { Polled } from '../polling.ts';
 import { formatLink, type Params, replaceRoute, type ViewName } from '../route.ts';
 import { useCustomerDescriptor } from '../session.ts';
 
@@ -71,16 +71,6 @@ export function renderLoading(): JSX.Element {
   return el('div.empty.loading', 'Loading…');
 }
 
-export function renderPager({ pageNumber, showPrevious, showNext }: Paged<unknown>): Content {
-  if (showPrevious === null && showNext === null) return null;
-  return el(
-    'div.pager',
-    el('span.muted', `Page ${pageNumber}`),
-    renderPagerButton('Previous', showPrevious),
-    renderPagerButton('Next', showNext),
-  );
-}
-
 /** `fraction` can exceed 1, because counters may include rejected hits. The bar is then full. */
 export function renderMeter(fraction: number): JSX.Element {
   const tone = fraction >= 1 ? 'bad' : fraction >= NEAR_LIMIT_RATIO ? 'warning' : 'accent';
@@ -101,11 +91,28 @@ function renderBar(fraction: number, tone: string): JSX.Element {
   );
 }
 
-/** Shows a relative time. The `%` in `pattern` is replaced with the time from now, as in `in %` or `% ago`. */
+/** Shows how long ago a time was. The `%` in `pattern` is replaced with the duration, as in `% ago`. */
 export function renderTime(time: Timestamp | undefined, pattern: string): Content {
+  return time === undefined ? '–' : renderInstant(time, pattern.replace('%', formatAge(time)));
+}
+
+/** Like `renderTime`, for a time in the future. Shows `ended` once the time has passed. */
+export function renderDeadline(
+  time: Timestamp | undefined,
+  pattern: string,
+  ended: string,
+): Content {
   if (time === undefined) return '–';
-  const props = { dateTime: timestampDate(time).toISOString(), title: formatDateTime(time) };
-  return el('time', props, pattern.replace('%', formatDistance(time)));
+  const left = formatTimeLeft(time);
+  return renderInstant(time, left === null ? ended : pattern.replace('%', left));
+}
+
+function renderInstant(time: Timestamp, text: string): JSX.Element {
+  return el(
+    'time',
+    { dateTime: timestampDate(time).toISOString(), title: formatDateTime(time) },
+    text,
+  );
 }
 
 export function renderClientLink(domain: string, descriptor: string): JSX.Element {
@@ -226,13 +233,5 @@ export function renderUnknownDomain(
   return renderEmpty(
     `The domain '${domain}' does not exist`,
     'No active limits file defines it. Choose another domain.',
-  );
-}
-
-function renderPagerButton(title: string, show: (() => void) | null) {
-  return el(
-    'button.small',
-    { type: 'button', disabled: show === null, onClick: () => show?.() },
-    title,
   );
 }

@@ -5,7 +5,7 @@ import { getLimitName } from '../../core/rules/limit-name.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { Customer, GetCustomerSummaryResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi, describeError } from '../api.ts';
-import { downloadCustomers } from '../changes/customer-file.ts';
+import { type CustomerFilter, downloadCustomers } from '../changes/customer-file.ts';
 import { ImportDialog } from '../changes/import-dialog.ts';
 import {
   type Choices,
@@ -18,12 +18,12 @@ import {
   renderMeter,
   renderNoDomains,
   renderNote,
-  renderPager,
   renderPolled,
   renderSelect,
   renderStat,
   type ViewProps,
 } from '../components/layout.ts';
+import { renderPager, renderRefresh } from '../components/list-controls.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { formatNumber, formatRecord, groupDigits } from '../format.ts';
@@ -56,14 +56,16 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
   const { caller, canChange, showDialog } = useSession();
   const { only = '' } = params;
   const search = useDebounced(params.search?.trim() ?? '');
-  const summary = usePoll(
+  const polledSummary = usePoll(
     (signal) => customerApi.getCustomerSummary({ domain }, { signal }),
     [domain],
     SUMMARY_REFRESH_MS,
-  ).data;
+  );
+  const summary = polledSummary.data;
+  const filter = { domain, search, ...toFilter(only) };
   const pages = usePages(
     async (pageToken, signal) => {
-      const request = { domain, search, pageToken, pageSize: PAGE_SIZE, ...toFilter(only) };
+      const request = { ...filter, pageToken, pageSize: PAGE_SIZE };
       const { customers, ...page } = await customerApi.listCustomers(
         { ...request, sorted: true, withUsage: true },
         { signal },
@@ -78,19 +80,14 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
     [domain, search, only],
     null,
   );
-  const download = useDownload(domain);
+  const refresh = (): void => {
+    pages.refresh();
+    polledSummary.refresh();
+  };
+  const download = useDownload({ ...filter, search: params.search?.trim() ?? '' });
   const update = (changed: Params): void =>
     replaceRoute('customers', { ...params, domain, ...changed });
-  const empty =
-    search === '' && only === ''
-      ? renderEmpty(
-          'No customer records',
-          'Import a CSV file, or search for a client above and change its plan.',
-        )
-      : renderEmpty(
-          'No matching records',
-          'To find a client that has no record, use the search at the top.',
-        );
+  const empty = renderNoRecords(search !== '' || only !== '');
   return el(
     'div.stack',
     renderHeading(
@@ -98,7 +95,7 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
       SUBTITLE,
       el(
         'button',
-        { type: 'button', disabled: download.rows !== null, onClick: download.start },
+        { type: 'button', 'aria-disabled': download.rows !== null, onClick: download.start },
         download.rows === null ? 'Export CSV' : `Exported ${formatNumber(download.rows)}…`,
       ),
       canChange &&
@@ -119,6 +116,7 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
         ),
         renderFilter('Filter customers', params.search ?? '', (text) => update({ search: text })),
         renderSelect('Show', only, listFilters(summary), (selected) => update({ only: selected })),
+        renderRefresh({ ...pages, refresh }),
       ),
       renderPolled(pages, ({ items }) => renderCustomers(items, empty)),
       renderPager(pages),
@@ -126,7 +124,19 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
   );
 }
 
-function useDownload(domain: string): {
+function renderNoRecords(isFiltered: boolean): JSX.Element {
+  return isFiltered
+    ? renderEmpty(
+        'No matching records',
+        'To find a client that has no record, use the search at the top.',
+      )
+    : renderEmpty(
+        'No customer records',
+        'Import a CSV file, or search for a client above and change its plan.',
+      );
+}
+
+function useDownload(filter: CustomerFilter): {
   rows: number | null;
   failure: string | null;
   start: () => void;
@@ -140,7 +150,7 @@ function useDownload(domain: string): {
     setRows(0);
     setFailure(null);
     try {
-      const count = await downloadCustomers(domain, {
+      const count = await downloadCustomers(filter, {
         signal: unmountController.signal,
         report: setRows,
       });
@@ -150,12 +160,13 @@ function useDownload(domain: string): {
     }
     setRows(null);
   };
-  return { rows, failure, start: () => void download() };
+  return { rows, failure, start: () => void (rows === null && download()) };
 }
 
-function toFilter(only: string): { plan?: string; blocked?: boolean; orphaned?: boolean } {
+function toFilter(only: string): Omit<CustomerFilter, 'domain' | 'search'> {
   if (only.startsWith(PLAN_FILTER_PREFIX)) return { plan: only.slice(PLAN_FILTER_PREFIX.length) };
-  return only === 'blocked' ? { blocked: true } : { orphaned: only === 'orphaned' };
+  if (only === 'blocked') return { blocked: true };
+  return only === 'orphaned' ? { orphaned: true } : {};
 }
 
 function listFilters(summary: GetCustomerSummaryResponse | undefined): Choices {

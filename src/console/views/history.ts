@@ -8,12 +8,12 @@ import {
   renderDomainSwitch,
   renderEmpty,
   renderHeading,
-  renderPager,
   renderPolled,
   renderTime,
   renderUnknownDomain,
   type ViewProps,
 } from '../components/layout.ts';
+import { renderPager, renderRefresh } from '../components/list-controls.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { formatDateTime, formatImportCounts, formatRecord, localizeTimes } from '../format.ts';
@@ -61,6 +61,7 @@ export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewPr
           el('span.name', descriptor),
           el('a', { href: formatLink('history', { domain }) }, 'Show all'),
         ],
+        renderRefresh(pages),
       ),
       renderPolled(
         pages,

@@ -1,91 +1,128 @@
 /** Lists the clients that `block_for` has locked out. */
+import { ConnectError } from '@connectrpc/connect';
 import type { JSX } from 'preact';
 import { formatCount } from '../../core/format-count.ts';
 import type { Lockout } from '../../gen/weir/admin/v1/lockout_pb.ts';
-import { lockoutApi } from '../api.ts';
+import { describeError, lockoutApi } from '../api.ts';
 import { renderChangeButton } from '../changes/change-dialog.ts';
 import { buildLift } from '../changes/lockout-changes.ts';
 import {
   renderBadge,
   renderClientLink,
-  renderDomainSwitch,
+  renderDeadline,
+  renderDomainSelect,
   renderEmpty,
+  renderFilter,
   renderHeading,
   renderNoDomains,
   renderNote,
-  renderPager,
   renderPolled,
-  renderTime,
   type ViewProps,
 } from '../components/layout.ts';
+import { renderPager, renderRefresh } from '../components/list-controls.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatDateTime, formatNumber } from '../format.ts';
-import { usePages } from '../polling.ts';
+import { formatDateTime, formatNumber, formatTimeLeft, toSentence } from '../format.ts';
+import { isTransient, type Page, useDebounced, usePages } from '../polling.ts';
+import { type Params, replaceRoute } from '../route.ts';
+import { stripPort } from '../search/query.ts';
 import { useSession } from '../session.ts';
 
-/** Each listing scans all keys in Redis. */
+/** Listing one domain scans all keys in Redis, so a list of several domains is refreshed less often. */
 const SCAN_INTERVAL_MS = 60_000;
+const FILTER_PAUSE_MS = 700;
+
+type Row = Lockout & { readonly domain: string };
+/** A string says why lockouts are missing. It is an item, so that it survives when pages are combined. */
+type Item = Row | string;
 
 export function LockoutsView({ params }: ViewProps): JSX.Element {
   const { caller, canChange } = useSession();
-  const domain = params.domain ?? caller.domains[0] ?? '';
+  const { domain = '' } = params;
+  const domains = domain === '' ? caller.domains : [domain];
+  const search = useDebounced(params.search?.trim() ?? '', FILTER_PAUSE_MS);
   const pages = usePages(
-    async (pageToken, signal) => {
-      const { lockouts, skipped, nextPageToken } = await lockoutApi.listLockouts(
-        { target: { domain }, pageToken },
-        { signal },
-      );
-      // A null stands for a skipped lockout, so that their number survives when pages are combined.
-      return { items: [...lockouts, ...Array<null>(skipped).fill(null)], nextPageToken };
-    },
-    [domain],
-    SCAN_INTERVAL_MS,
+    (pageToken, signal) => listLockouts(domains, search, pageToken, signal),
+    [domains, search],
+    SCAN_INTERVAL_MS * Math.max(1, domains.length),
   );
-  if (domain === '') return renderNoDomains('Lockouts');
+  if (domains.length === 0) return renderNoDomains('Lockouts');
+  const update = (changed: Params): void => replaceRoute('lockouts', { ...params, ...changed });
   const isOnlyPage = pages.showPrevious === null && pages.showNext === null;
+  const empty = isOnlyPage
+    ? renderEmpty(
+        `No ${search === '' ? '' : 'matching '}lockouts in ${domain || 'any domain'}`,
+        'To see the clients that an operator blocked, open Customers or Overrides.',
+      )
+    : renderEmpty('No lockouts on this page', 'Other pages may have some.');
   return el(
     'div.stack',
     renderHeading('Lockouts', 'Clients that are rejected for exceeding a limit with block_for.'),
     el(
       'div.card',
-      el('div.toolbar', renderDomainSwitch('lockouts', caller.domains, domain)),
-      renderPolled(pages, ({ items }) => renderLockouts(domain, items, { canChange, isOnlyPage })),
+      el(
+        'div.toolbar',
+        renderDomainSelect(['', ...caller.domains], domain, (name) => update({ domain: name })),
+        renderFilter('Filter lockouts', params.search ?? '', (text) => update({ search: text })),
+        renderRefresh(pages),
+      ),
+      renderPolled(pages, ({ items }) => renderLockouts(items, empty, canChange)),
       renderPager(pages),
     ),
   );
 }
 
-const getKey = ({ descriptor, rule }: Lockout): string => `${descriptor} ${rule}`;
+/** The API lists one domain at a time. The page token is `INDEX:TOKEN`, with the domain's index and the API's token. */
+async function listLockouts(
+  domains: readonly string[],
+  search: string,
+  token: string,
+  signal: AbortSignal,
+): Promise<Page<Item>> {
+  const [, position = '0', pageToken = ''] = /^(\d+):(.*)$/s.exec(token) ?? [];
+  const index = Number(position);
+  const domain = domains[index];
+  if (domain === undefined) return { items: [], nextPageToken: '' };
+  const nextDomain = index + 1 < domains.length ? `${index + 1}:` : '';
+  try {
+    const page = await lockoutApi.listLockouts({ target: { domain }, pageToken }, { signal });
+    const needle = stripPort(search).toLowerCase();
+    const items: Item[] = page.lockouts
+      .filter(({ descriptor, displayName }) =>
+        `${descriptor}\n${displayName}`.toLowerCase().includes(needle),
+      )
+      .map((lockout) => ({ ...lockout, domain }));
+    if (page.skipped > 0)
+      items.push(
+        `Cannot list ${formatCount(page.skipped, 'lockout')} in ${domain} whose values are too long or are not UTF-8.`,
+      );
+    return {
+      items,
+      nextPageToken: page.nextPageToken ? `${index}:${page.nextPageToken}` : nextDomain,
+    };
+  } catch (error) {
+    // One domain, such as one with local counters, must not hide the others.
+    if (domains.length === 1 || isTransient(ConnectError.from(error))) throw error;
+    return { items: [toSentence(describeError(error))], nextPageToken: nextDomain };
+  }
+}
 
-function renderLockouts(
-  domain: string,
-  items: readonly (Lockout | null)[],
-  { canChange, isOnlyPage }: { canChange: boolean; isOnlyPage: boolean },
-): Content {
-  const lockouts = items.filter((item) => item !== null);
-  const skipped = items.length - lockouts.length;
+const getKey = ({ domain, descriptor, rule }: Row): string => `${domain} ${descriptor} ${rule}`;
+
+function renderLockouts(items: readonly Item[], empty: Content, canChange: boolean): Content {
+  const lockouts = items.filter((item) => typeof item !== 'string');
   const rows = [...new Map(lockouts.map((lockout) => [getKey(lockout), lockout])).values()];
   return [
-    skipped > 0 &&
-      renderNote(
-        'warning',
-        `Cannot list ${formatCount(skipped, 'lockout')} whose values are too long or are not UTF-8.`,
-      ),
+    items.map((item) => typeof item === 'string' && renderNote('warning', item)),
     renderTable({
       rows: rows.toSorted((a, b) => getKey(a).localeCompare(getKey(b), 'en', { numeric: true })),
-      empty: isOnlyPage
-        ? renderEmpty(
-            `No lockouts in ${domain}`,
-            'To see the clients that an operator blocked, open Customers.',
-          )
-        : renderEmpty('No lockouts on this page', 'Other pages may have some.'),
+      empty,
       columns: [
         {
           title: 'Client',
-          render: ({ descriptor, displayName, isShadow }) => [
+          render: ({ domain, descriptor, displayName, isShadow }) => [
             renderClientLink(domain, descriptor),
-            el('small', displayName),
+            el('small', `${domain} · ${displayName}`),
             isShadow && renderBadge('Shadow mode'),
           ],
         },
@@ -98,14 +135,16 @@ function renderLockouts(
           title: 'Ends',
           kind: 'short',
           render: ({ until }) => [
-            renderTime(until, 'in %'),
+            renderDeadline(until, 'in %', 'Ended'),
             until !== undefined && el('small.secondary', formatDateTime(until)),
           ],
         },
         canChange && {
           title: 'Actions',
           kind: 'buttons',
-          render: ({ descriptor, displayName }) =>
+          render: ({ domain, descriptor, displayName, until }) =>
+            until !== undefined &&
+            formatTimeLeft(until) !== null &&
             renderChangeButton('Lift', () => buildLift(domain, descriptor, displayName), 'small'),
         },
       ],

@@ -1,6 +1,6 @@
 /** The console's `weir usage`. */
 import { h, type JSX } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
+import { useMemo, useRef, useState } from 'preact/hooks';
 import { formatCount } from '../../core/format-count.ts';
 import { UNLIMITED } from '../../core/rules/limit.ts';
 import { explainUsageNote } from '../../core/usage-notes.ts';
@@ -30,13 +30,14 @@ import {
   renderSelect,
   type ViewProps,
 } from '../components/layout.ts';
+import { renderRefresh } from '../components/list-controls.ts';
 import { type Column, renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
-import { formatClock, formatNumber } from '../format.ts';
-import { type Polled, usePoll } from '../polling.ts';
+import { formatNumber } from '../format.ts';
+import { type Polled, type Refreshable, usePoll } from '../polling.ts';
 import { type Params, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
-import { loadUsage, type UsageListing } from '../usage-listing.ts';
+import { filterUsage, loadUsage, type UsageListing, type UsageQuery } from '../usage-listing.ts';
 
 /** The selection offers this many limits. The URL can name any other. */
 const LIMITS_MAX = 200;
@@ -53,34 +54,25 @@ export function UsageView({ params }: ViewProps): JSX.Element {
   const limit = params.limit || ([...(limits.data?.keys() ?? [])][0] ?? '');
   const period = params.period || 'current';
   const { search = '' } = params;
-  const [reloads, setReloads] = useState(0);
-  const [loadedRows, report] = useState(0);
-  const listing = usePoll(
-    async (signal) => {
-      report(0);
-      return limit === ''
-        ? undefined
-        : await loadUsage({ domain, limit, period }, { signal, report });
-    },
-    [domain, limit, period, reloads],
-    null,
-  );
+  const { listing, loadedRows, save } = useListing({ domain, limit, period }, search);
   if (domain === '') return renderNoDomains('Usage');
   const update = (changed: Params): void =>
     replaceRoute('usage', { ...params, domain, ...changed });
   const complete = listing.error === undefined ? listing.data : undefined;
-  const save = (): void =>
-    complete && saveCsv(`${domain}-${limit}-${period}.csv`, complete.csvParts);
   const command = `weir usage ${quoteForShell(domain)} --limit ${quoteForShell(limit)} --period ${quoteForShell(period)} --format csv`;
   return el(
     'div.stack',
     renderHeading(
       'Usage',
       'What each customer used in a period.',
-      el('button', { type: 'button', onClick: () => setReloads(reloads + 1) }, 'Refresh'),
       el(
         'button.primary',
-        { type: 'button', disabled: complete === undefined, onClick: save },
+        {
+          type: 'button',
+          disabled: complete === undefined,
+          'aria-disabled': listing.isRefreshing,
+          onClick: save,
+        },
         'Export CSV',
       ),
     ),
@@ -90,11 +82,7 @@ export function UsageView({ params }: ViewProps): JSX.Element {
         'div.toolbar',
         renderDomainSwitch('usage', caller.domains, domain),
         limit !== '' && renderSelectors(limits.data, { limit, period, search }, update),
-        complete !== undefined &&
-          el(
-            'span.muted.total',
-            `${formatCount(complete.rows.length, 'row')} at ${formatClock(complete.atMs)}`,
-          ),
+        renderRefresh(listing, `${formatCount(listing.data?.rows.length ?? 0, 'row')}, read`),
       ),
       complete !== undefined && renderNotes(complete.summary),
       limit === ''
@@ -103,8 +91,36 @@ export function UsageView({ params }: ViewProps): JSX.Element {
           )
         : renderListing(listing, loadedRows, { domain, search }),
     ),
-    limit !== '' && renderCard('Export with the CLI', null, renderCode([command])),
+    limit !== '' && renderCard('Export all rows with the CLI', null, renderCode([command])),
   );
+}
+
+/** `save` reads the listing again, so that the file and the notes on the page are both from that moment. */
+function useListing(
+  query: UsageQuery,
+  search: string,
+): { listing: Refreshable<UsageListing | undefined>; loadedRows: number; save: () => void } {
+  const [loadedRows, report] = useState(0);
+  const isSaveDue = useRef(false);
+  const listing = usePoll(
+    async (signal) => {
+      const saves = isSaveDue.current;
+      isSaveDue.current = false;
+      report(0);
+      if (query.limit === '') return undefined;
+      const loaded = await loadUsage(query, { signal, report });
+      const name = `${query.domain}-${query.limit}-${query.period}`;
+      if (saves) saveCsv(name, search.trim() !== '', loaded.formatCsvParts(search));
+      return loaded;
+    },
+    [query],
+    null,
+  );
+  const save = (): void => {
+    isSaveDue.current = true;
+    listing.refresh();
+  };
+  return { listing, loadedRows, save };
 }
 
 /** Returns the limits by the name that selects them. Those that keep the most periods come first. */
@@ -191,10 +207,7 @@ function UsageTable({
   domain: string;
   search: string;
 }): Content {
-  const matches = useMemo(() => {
-    const needle = search.trim().toLowerCase();
-    return rows.filter(({ descriptor }) => descriptor.toLowerCase().includes(needle));
-  }, [rows, search]);
+  const matches = useMemo(() => filterUsage(rows, search), [rows, search]);
   const shown = matches.slice(0, ROWS_SHOWN_MAX);
   // The API omits the counts that do not apply to a limit or period.
   const buildColumn = (
@@ -250,7 +263,7 @@ function UsageTable({
     matches.length > shown.length &&
       el(
         'div.pager.muted',
-        `Showing the ${shown.length} largest of ${formatNumber(matches.length)} rows. The export has all rows.`,
+        `Showing the ${shown.length} largest of ${formatNumber(matches.length)} rows. The export has all of them.`,
       ),
   ];
 }
