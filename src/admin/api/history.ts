@@ -51,6 +51,8 @@ export interface ChangeDetails extends OverrideAuthor {
   readonly changes?: readonly (readonly [descriptor: string, before: string, after: string])[];
   /** The ID under which the store keeps an import's changes. */
   readonly undoId?: string;
+  /** For an undo: the `undoId` of the import that it undid. Absent before 0.17.0. */
+  readonly undoneId?: string;
   /** The fields that a change to one customer named, even if their values stayed the same (see late-events.ts). */
   readonly fields?: readonly string[];
   /** When the change happened in the caller's system, if the caller said so. */

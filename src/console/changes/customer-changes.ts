@@ -73,11 +73,16 @@ export function buildDelete({ domain, descriptor }: DomainDescriptor): Change {
   };
 }
 
-export function buildUndo({ domain, undoId }: HistoryEntry): Change {
+export function formatUndoLabel({ undoneId }: HistoryEntry): string {
+  return undoneId === '' ? 'Undo import' : 'Revert undo';
+}
+
+export function buildUndo(entry: HistoryEntry): Change {
+  const { domain, undoId } = entry;
   return {
-    title: 'Undo import',
+    title: formatUndoLabel(entry),
     subject: `${domain} ${undoId}`,
-    successTitle: 'Import undone',
+    successTitle: entry.undoneId === '' ? 'Import undone' : 'Undo reverted',
     isDangerous: true,
     fields: [],
     toCommand: () => ['customer', 'undo', domain, undoId],
@@ -86,6 +91,8 @@ export function buildUndo({ domain, undoId }: HistoryEntry): Change {
       const { result, skipped, skippedSample } = await customerApi.undoImport(request, {
         timeoutMs: COMMIT_TIMEOUT_MS,
       });
+      const { added = 0, changed = 0, removed = 0 } = result?.counts ?? {};
+      if (added + changed + removed + skipped === 0) return NO_CHANGE;
       const skip = skipped > 0 ? [describeSkippedUndo(skipped, skippedSample)] : [];
       return {
         effects: [formatImportCounts(result?.counts), ...skip],

@@ -2,6 +2,7 @@
 
 import { type Timestamp, timestampDate } from '@bufbuild/protobuf/wkt';
 import { h, type JSX } from 'preact';
+import { findAnyKeyValue, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { shortenNames } from '../../core/short-names.ts';
 import { describeError } from '../api.ts';
 import { type Content, el } from '../element.ts';
@@ -9,7 +10,7 @@ import type { Fleet } from '../fleet.ts';
 import { formatAge, formatDateTime, formatNumber, formatTimeLeft } from '../format.ts';
 import type { Polled } from '../polling.ts';
 import { formatLink, type Params, replaceRoute, type ViewName } from '../route.ts';
-import { useCustomerDescriptor } from '../session.ts';
+import { useCustomerDescriptor, useSession } from '../session.ts';
 
 export interface ViewProps {
   readonly params: Params;
@@ -118,6 +119,24 @@ function renderInstant(time: Timestamp, text: string): JSX.Element {
 export function renderClientLink(domain: string, descriptor: string): JSX.Element {
   const href = formatLink('customer', { domain, descriptor });
   return el('a.name', { href }, renderDescriptorText(descriptor));
+}
+
+/** Links the target of a history entry, which may not be one client in an existing domain. */
+export function renderTargetLink(domain: string, descriptor: string): JSX.Element {
+  return h(TargetLink, { domain, descriptor });
+}
+
+function TargetLink({ domain, descriptor }: Record<'domain' | 'descriptor', string>): JSX.Element {
+  const isKnown = useSession().caller.domains.includes(domain);
+  if (isKnown && !isAnyKey(descriptor)) return renderClientLink(domain, descriptor);
+  const text = renderDescriptorText(descriptor);
+  if (!isKnown && domain !== '*') return el('span.name', text);
+  return el('a.name', { href: formatLink('overrides', { domain: isKnown ? domain : '' }) }, text);
+}
+
+/** Whether the descriptor is `*=VALUE`, which no request has. */
+export function isAnyKey(descriptor: string): boolean {
+  return findAnyKeyValue(parseDescriptor(descriptor)?.entries) !== null;
 }
 
 /** Like `renderClientLink`, but one meter of a customer leads to the whole customer. */

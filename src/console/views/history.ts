@@ -2,13 +2,14 @@ import type { JSX } from 'preact';
 import type { HistoryEntry } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi } from '../api.ts';
 import { renderChangeButton } from '../changes/change-dialog.ts';
-import { buildUndo } from '../changes/customer-changes.ts';
+import { buildUndo, formatUndoLabel } from '../changes/customer-changes.ts';
 import {
-  renderClientLink,
-  renderDomainSwitch,
+  renderDomainSelect,
   renderEmpty,
+  renderFilter,
   renderHeading,
   renderPolled,
+  renderTargetLink,
   renderTime,
   renderUnknownDomain,
   type ViewProps,
@@ -17,37 +18,28 @@ import { renderPager, renderRefresh } from '../components/list-controls.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { formatDateTime, formatImportCounts, formatRecord, localizeTimes } from '../format.ts';
-import { SLOW_REFRESH_MS, usePages } from '../polling.ts';
-import { formatLink } from '../route.ts';
+import { SLOW_REFRESH_MS, useDebounced, usePages } from '../polling.ts';
+import { formatLink, replaceRoute } from '../route.ts';
 import { useSession } from '../session.ts';
 
-const ACTION_TITLES: Readonly<Record<string, string>> = {
-  'customer-set': 'Customer updated',
-  'customer-deleted': 'Record deleted',
-  'customers-imported': 'Customers imported',
-  'customer-merged': 'Conflict resolved',
-  'redis-restored': 'Redis restored',
-  'limits-changed': 'Limits changed',
-  'override-set': 'Override set',
-  'override-cleared': 'Override cleared',
-  'lockout-lifted': 'Lockout lifted',
-  'counter-reset': 'Usage reset',
-  'counter-refunded': 'Hits refunded',
-};
+/** Each search can scan the whole history, so the filter waits for a pause in typing. */
+const FILTER_PAUSE_MS = 500;
 
-export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewProps): JSX.Element {
+export function HistoryView({ params }: ViewProps): JSX.Element {
   const { caller } = useSession();
+  const { domain = '', descriptor = '' } = params;
+  const search = useDebounced(params.search?.trim() ?? '', FILTER_PAUSE_MS);
   const pages = usePages(
     async (pageToken, signal) => {
       const { entries, nextPageToken } = await customerApi.listHistory(
-        { domain, descriptor, pageToken },
+        { domain, descriptor, search, pageToken },
         { signal },
       );
       return { items: entries, nextPageToken };
     },
-    [domain, descriptor],
-    // A listing filtered by domain or by the token's permissions is not polled: each call may scan the whole history.
-    domain === '' && !caller.isRestricted ? SLOW_REFRESH_MS : null,
+    [domain, descriptor, search],
+    // A listing filtered by domain, by text or by the token's permissions is not polled: each call may scan the whole history.
+    domain === '' && search === '' && !caller.isRestricted ? SLOW_REFRESH_MS : null,
   );
   return el(
     'div.stack',
@@ -56,7 +48,12 @@ export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewPr
       'div.card',
       el(
         'div.toolbar',
-        renderDomainSwitch('history', ['', ...caller.domains], domain),
+        renderDomainSelect(['', ...caller.domains], domain, (name) =>
+          replaceRoute('history', { domain: name, search: params.search ?? '' }),
+        ),
+        renderFilter('Filter by limit, author or text', params.search ?? '', (text) =>
+          replaceRoute('history', { ...params, search: text }),
+        ),
         descriptor !== '' && [
           el('span.name', descriptor),
           el('a', { href: formatLink('history', { domain }) }, 'Show all'),
@@ -66,7 +63,13 @@ export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewPr
       renderPolled(
         pages,
         ({ items }) =>
-          renderUnknownDomain(caller.domains, domain, items) ?? renderHistory(items, true),
+          renderUnknownDomain(caller.domains, domain, items) ??
+          (items.length === 0 && search !== ''
+            ? renderEmpty(
+                'No matching changes',
+                'The filter searches titles, targets, changes, authors and reasons.',
+              )
+            : renderHistory(items, true)),
       ),
       renderPager(pages),
     ),
@@ -74,15 +77,19 @@ export function HistoryView({ params: { domain = '', descriptor = '' } }: ViewPr
 }
 
 export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boolean): JSX.Element {
+  const undoneIds = findUndoneIds(entries);
   const renderChange = (entry: HistoryEntry): Content => [
-    el('strong', describeAction(entry)),
+    el('strong', entry.title),
     showsTarget && el('div.phone', renderTarget(entry)),
     el('small', localizeTimes(describeDifference(entry))),
     entry.diff.map((line) => el('small', el('code', line))),
     !showsTarget &&
       entry.counts !== undefined &&
       el('small', 'It is unknown whether this import changed this customer.'),
-    entry.undoId !== '' && renderChangeButton('Undo import', () => buildUndo(entry), 'small'),
+    undoneIds.has(entry.undoId)
+      ? el('small', 'Undone')
+      : entry.undoId !== '' &&
+        renderChangeButton(formatUndoLabel(entry), () => buildUndo(entry), 'small'),
   ];
   return renderTable({
     rows: entries,
@@ -106,7 +113,7 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
         render: ({ at, by, reason }) => [
           by,
           el('small', reason),
-          el('small.phone', renderTime(at, '% ago')),
+          at !== undefined && el('small.phone', formatDateTime(at)),
         ],
       },
     ],
@@ -117,16 +124,18 @@ function renderTarget({ domain, descriptor, ...entry }: HistoryEntry): Content {
   const rule = entry.displayName || entry.rule;
   if (descriptor !== '')
     return [
-      renderClientLink(domain, descriptor),
+      renderTargetLink(domain, descriptor),
       el('small', [domain, rule].filter(Boolean).join(' · ')),
     ];
   return [el('span.name', rule || domain), rule !== '' && el('small', domain)];
 }
 
-function describeAction({ action, wasBlocked, isBlocked }: HistoryEntry): string {
-  if (action === 'customer-set' && wasBlocked !== isBlocked)
-    return isBlocked ? 'Customer blocked' : 'Customer unblocked';
-  return ACTION_TITLES[action] ?? action;
+/** An import that a listed entry has undone offers no second undo, unless that undo was itself undone. */
+function findUndoneIds(entries: readonly HistoryEntry[]): Set<string> {
+  const undone = new Set<string>();
+  for (const { undoId, undoneId } of entries)
+    if (undoneId !== '' && !undone.has(undoId)) undone.add(undoneId);
+  return undone;
 }
 
 function describeDifference({ before, after, counts }: HistoryEntry): string {

@@ -22,7 +22,7 @@ export function createUndoService(context: AdminContext): CustomerMethods<'undoI
   return {
     undoImport: async ({ domain, undoId, by, reason, validateOnly }, call) => {
       const store = requireStore(context);
-      const origin = { domain, by: resolveAuthor(call, by), reason };
+      const origin = { domain, by: resolveAuthor(call, by), reason, undoneId: undoId };
       checkAuthor(origin);
       const changes = await store.readUndo({ id: undoId, domain });
       if (changes === null)

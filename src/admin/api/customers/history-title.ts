@@ -1,0 +1,43 @@
+/** Names what a history entry records. The stored action says only how the data changed: an unblock can delete a record. */
+import { findAnyKeyValue, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import type { ChangeDetails } from '../history.ts';
+
+const ACTION_TITLES: Readonly<Record<ChangeDetails['action'], string>> = {
+  'customer-set': 'Customer updated',
+  'customer-deleted': 'Record deleted',
+  'customers-imported': 'Customers imported',
+  'customer-merged': 'Conflict resolved',
+  'redis-restored': 'Redis restored',
+  'limits-changed': 'Limits changed',
+  'override-set': 'Override set',
+  'override-cleared': 'Override cleared',
+  'lockout-lifted': 'Lockout lifted',
+  'counter-reset': 'Usage reset',
+  'counter-refunded': 'Hits refunded',
+};
+/** An entry stores an override only as text, in every release. */
+const ZERO_LIMIT = /^limit 0\b/;
+
+export function formatHistoryTitle(descriptor: string, details: Partial<ChangeDetails>): string {
+  const {
+    action,
+    wasBlocked,
+    isBlocked,
+    fields = [],
+    rule = '',
+    before = '',
+    after = '',
+  } = details;
+  if (details.undoneId !== undefined) return 'Import undone';
+  const changesOnlyBlock = fields.every((field) => field === 'blocked');
+  if (action === 'customer-set' || (action === 'customer-deleted' && changesOnlyBlock)) {
+    if (wasBlocked !== isBlocked) return isBlocked ? 'Customer blocked' : 'Customer unblocked';
+  } else if (descriptor !== '' && rule === '') {
+    const isValue = findAnyKeyValue(parseDescriptor(descriptor)?.entries) !== null;
+    const noun = isValue ? 'Value' : 'Client';
+    if (action === 'override-set' && ZERO_LIMIT.test(after)) return `${noun} blocked`;
+    if (action === 'override-cleared' && ZERO_LIMIT.test(before)) return `${noun} unblocked`;
+  }
+  // A newer release may have stored another action.
+  return action === undefined ? '' : (ACTION_TITLES[action] ?? action);
+}
