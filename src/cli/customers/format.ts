@@ -4,7 +4,7 @@ import { timestampDate } from '@bufbuild/protobuf/wkt';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
-import { describeKeptValues } from '../../customers/records/removals.ts';
+import { describeAccessChanges, describeKeptValues } from '../../customers/records/removals.ts';
 import type {
   CommitImportResponse,
   Customer,
@@ -40,6 +40,7 @@ export function formatImportDetails(
   const { sample, newCounters, kept, keptBlocked, undoId } = response;
   const lines = formatRemoved(response);
   if (dryRun) lines.push(...sample.filter(({ after }) => after !== undefined).map(formatChange));
+  if (dryRun) lines.push(...describeAccessChanges(response.accessChanges));
   if (newCounters > 0) lines.push(describeNewCounters(newCounters));
   lines.push(...describeKeptValues(response));
   if (keptBlocked > 0)

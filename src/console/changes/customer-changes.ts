@@ -1,7 +1,7 @@
 /** Defines the console's dialogs for the changes that `weir customer` makes. */
 import { formatCount } from '../../core/format-count.ts';
 import { parseDescriptor } from '../../core/rules/parse-descriptor.ts';
-import { describeSkippedUndo } from '../../customers/records/removals.ts';
+import { describeAccessChanges, describeSkippedUndo } from '../../customers/records/removals.ts';
 import type {
   CommitImportResponse,
   Customer,
@@ -95,7 +95,11 @@ export function buildUndo(entry: HistoryEntry): Change {
       if (added + changed + removed + skipped === 0) return NO_CHANGE;
       const skip = skipped > 0 ? [describeSkippedUndo(skipped, skippedSample)] : [];
       return {
-        effects: [formatImportCounts(result?.counts), ...skip],
+        effects: [
+          formatImportCounts(result?.counts),
+          ...describeAccessChanges(result?.accessChanges),
+          ...skip,
+        ],
         warnings: result === undefined ? [] : listImportWarnings(result),
       };
     },

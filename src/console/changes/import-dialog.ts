@@ -1,10 +1,11 @@
 /** The dialog for `weir customer import`. It uploads the file, shows the changes, and commits them on confirmation. */
 
 import { h, type JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatCount } from '../../core/format-count.ts';
 import type { Upload } from '../../customers/csv/upload-table.ts';
 import {
+  describeAccessChanges,
   describeKeptValues,
   describeRemovals,
   needsConfirmation,
@@ -41,7 +42,11 @@ interface Draft {
 }
 
 type Stage =
-  | { readonly kind: 'editing'; readonly errors: readonly string[] }
+  | {
+      readonly kind: 'editing';
+      readonly errors: readonly string[];
+      readonly notices?: readonly string[];
+    }
   | { readonly kind: 'uploading'; readonly rows: number }
   | {
       readonly kind: 'previewed' | 'committing';
@@ -53,19 +58,34 @@ type Stage =
 export function ImportDialog({ domain }: { domain: string }): JSX.Element {
   const [file, setFile] = useState<File | undefined>(undefined);
   const [form, setForm] = useState<ImportForm>(EMPTY_FORM);
-  const { stage, preview, commit } = useImport();
+  const { stage, preview, commit, goBack } = useImport();
   const isLocked = stage.kind !== 'editing';
   const { by, reason, fields } = useAuthorship(isLocked);
+  const [formElement, output] = [useRef<HTMLDivElement>(null), useRef<HTMLDivElement>(null)];
+  // The form is longer than a laptop's screen, and the step's result comes after it.
+  useLayoutEffect(() => {
+    if (stage.kind === 'uploading' || stage.kind === 'committing') return;
+    if (stage.kind !== 'editing' || stage.errors.length > 0) output.current?.focus();
+    else formElement.current?.querySelector('input')?.focus();
+  }, [stage]);
   return h(Modal, {
     title: 'Import customers',
     subject: domain,
     content: [
-      !('preview' in stage) && [
+      // The form is hidden instead of removed, because a script cannot put the file back into a new field.
+      el(
+        'div.stack',
+        { ref: formElement, hidden: 'preview' in stage },
         renderFileField(isLocked, setFile),
         renderImportForm(form, isLocked, setForm),
         fields,
-      ],
-      el('div.field', { 'aria-live': 'polite' }, el('h3', 'Preview'), renderStage(stage)),
+      ),
+      el(
+        'div.field',
+        { ref: output, tabIndex: -1, 'aria-live': 'polite' },
+        el('h3', 'Preview'),
+        renderStage(stage),
+      ),
     ],
     command: formatCommand(
       ['customer', 'import', domain, file?.name ?? 'FILE', ...toFlags(form)],
@@ -76,6 +96,7 @@ export function ImportDialog({ domain }: { domain: string }): JSX.Element {
     isDangerous: form.replace,
     canSubmit: stage.kind !== 'uploading',
     isApplying: stage.kind === 'committing',
+    goBack: 'preview' in stage ? goBack : null,
     submit: () =>
       void (stage.kind === 'editing' ? preview({ domain, file, form, by, reason }) : commit()),
   });
@@ -108,6 +129,7 @@ function useImport(): {
   stage: Stage;
   preview: (draft: Draft) => Promise<void>;
   commit: () => Promise<void>;
+  goBack: () => void;
 } {
   const { showDialog, showChangeResult } = useSession();
   const [stage, setStage] = useState<Stage>({ kind: 'editing', errors: [] });
@@ -127,9 +149,12 @@ function useImport(): {
     [],
   );
   const report = (rows: number): void => setStage({ kind: 'uploading', rows });
-  const fail = async (errors: readonly string[]): Promise<void> => {
+  const edit = async (
+    errors: readonly string[],
+    notices: readonly string[] = [],
+  ): Promise<void> => {
     await discard();
-    setStage({ kind: 'editing', errors });
+    setStage({ kind: 'editing', errors, notices });
   };
   const preview = async ({ file, form, ...request }: Draft): Promise<void> => {
     if (file === undefined) return;
@@ -144,8 +169,7 @@ function useImport(): {
       const errors = upload.errors.map(
         ({ row, text }) => `${row === null ? file.name : `Row ${row}`}: ${text}`,
       );
-      if (errors.length > 0)
-        return await fail([...errors, ...upload.notices, 'Nothing was changed.']);
+      if (errors.length > 0) return await edit([...errors, 'Nothing was changed.'], upload.notices);
       const dryRun = { importId, ...upload.commitFields, validateOnly: true };
       const response = await customerApi.commitImport(dryRun, {
         signal,
@@ -153,7 +177,7 @@ function useImport(): {
       });
       setStage({ kind: 'previewed', importId, upload, preview: response });
     } catch (error) {
-      await fail([describeError(error), 'Nothing was changed.']);
+      await edit([describeError(error), 'Nothing was changed.']);
     }
   };
   const commit = async (): Promise<void> => {
@@ -172,10 +196,10 @@ function useImport(): {
         isWarning: warnings.length > 0,
       });
     } catch (error) {
-      await fail([describeChangeError(error)]);
+      await edit([describeChangeError(error)]);
     }
   };
-  return { stage, preview, commit };
+  return { stage, preview, commit, goBack: () => void edit([]) };
 }
 
 function renderStage(stage: Stage): Content {
@@ -183,11 +207,18 @@ function renderStage(stage: Stage): Content {
     return renderNote('neutral', `Checked ${formatCount(stage.rows, 'row')}…`);
   if (stage.kind === 'editing')
     return stage.errors.length > 0
-      ? renderNote('bad', renderLines(stage.errors))
+      ? [
+          renderNote('bad', renderLines(stage.errors)),
+          stage.notices?.map((notice) => renderNote('neutral', notice)),
+        ]
       : renderNote('neutral', 'Nothing changes until you confirm the preview.');
   const { counts, sample, kept, keptBlocked, covered } = stage.preview;
   const removed = counts?.removed ?? 0;
-  const warnings = [...stage.upload.notices, ...listImportWarnings(stage.preview)];
+  const warnings = [
+    ...describeAccessChanges(stage.preview.accessChanges).map((text) => `The import ${text}.`),
+    ...stage.upload.notices,
+    ...listImportWarnings(stage.preview),
+  ];
   return [
     renderNote(
       'accent',

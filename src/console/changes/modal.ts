@@ -18,6 +18,8 @@ interface ModalProps {
   /** While a change is in flight, the dialog stays open so that the operator sees the outcome. */
   readonly isApplying: boolean;
   readonly submit: () => void;
+  /** Shows a button that returns to the dialog's previous step. */
+  readonly goBack?: (() => void) | null;
 }
 
 export function Modal(props: ModalProps): JSX.Element {
@@ -61,6 +63,8 @@ export function Modal(props: ModalProps): JSX.Element {
       el('div.field', el('h3', 'Equivalent command'), renderCode([command])),
       el(
         'div.actions.end',
+        props.goBack &&
+          el('button', { type: 'button', disabled: isApplying, onClick: props.goBack }, 'Back'),
         el(
           'button',
           { type: 'button', disabled: isApplying, onClick: () => showDialog(null) },
@@ -70,7 +74,8 @@ export function Modal(props: ModalProps): JSX.Element {
           `button.${isDangerous ? 'danger' : 'primary'}`,
           {
             type: 'submit',
-            disabled: !canSubmit || isApplying,
+            // Unlike `disabled`, this keeps the focus if the change is refused.
+            'aria-disabled': !canSubmit || isApplying,
             onClick: ignoreRepeatedClick,
             onKeyDown: ignoreRepeatedKey,
           },
@@ -103,7 +108,7 @@ export function useAuthorship(isLocked: boolean): { by: string; reason: string; 
     setAuthor(name);
     localStorage.setItem(AUTHOR_STORAGE_KEY, name);
   };
-  const shared = { type: 'text', required: true, disabled: isLocked } as const;
+  const shared = { type: 'text', required: true, readOnly: isLocked } as const;
   const fields = [
     renderField(
       'reason',

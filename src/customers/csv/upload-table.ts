@@ -10,7 +10,7 @@ const REQUEST_LIMITS_MAX = 600;
 /** The upload stops after this many causes of errors, or this many invalid rows. */
 const CAUSES_MAX = 20;
 const INVALID_ROWS_MAX = 10_000;
-const ROWS_NAMED_MAX = 5;
+const ROWS_NAMED_MAX = 30;
 /** This many unknown plans get a message each, because each needs its own mapping. */
 const PLANS_NAMED_MAX = 5;
 

@@ -3,6 +3,26 @@ import { formatCount, formatInteger } from '../../core/format-count.ts';
 
 const UNCONFIRMED_PERCENT_MAX = 10;
 
+/** The keys are the fields of the API's AccessChanges. */
+const ACCESS_CHANGE_TEXTS = {
+  unblocked: 'unblocks',
+  blocked: 'blocks',
+  plansRemoved: 'removes the plan of',
+  limitsRemoved: 'removes own limits of',
+  datedValuesRemoved: 'removes trials, top-ups or scheduled changes of',
+} as const;
+
+export type AccessChange = keyof typeof ACCESS_CHANGE_TEXTS;
+export type AccessCounts = Partial<Record<AccessChange, number>>;
+
+/** Returns lines such as `unblocks 6 customers`. A replica before 0.17.0 sends no counts. */
+export function describeAccessChanges(counts: AccessCounts = {}): string[] {
+  return Object.entries(ACCESS_CHANGE_TEXTS).flatMap(([change, text]) => {
+    const count = counts[change as AccessChange] ?? 0;
+    return count > 0 ? `${text} ${formatCount(count, 'customer')}` : [];
+  });
+}
+
 /** `covered` is the number of existing records that the import lists or removes. */
 export function needsConfirmation(removed: number, covered: number): boolean {
   return exceedsPercent(removed, covered, UNCONFIRMED_PERCENT_MAX);

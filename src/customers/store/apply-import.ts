@@ -1,6 +1,8 @@
 /** Computes the customer records that result from an import, and detects conflicts with concurrent writes. */
 import { OperationError } from '../../core/operation-error.ts';
 import { truncate } from '../../core/visible-text.ts';
+import { listAccessChanges } from '../records/access-changes.ts';
+import type { AccessCounts } from '../records/removals.ts';
 import { findKeepReason, WHOLE_DOMAIN } from '../records/replace-scope.ts';
 import { includesWrite, type WriteId } from '../replication/version-vector.ts';
 import type { Copy } from './copy.ts';
@@ -23,7 +25,8 @@ export async function applyImport(
   writeId: WriteId,
 ): Promise<{ records: RecordSet; counts: ChangeCounts }> {
   const counts = { added: 0, changed: 0, unchanged: 0, removed: 0 };
-  const [removals, others]: [RecordChange[], RecordChange[]] = [[], []];
+  const [removals, losses, others]: [RecordChange[], RecordChange[], RecordChange[]] = [[], [], []];
+  const accessChanges: AccessCounts = {};
   const undo = new UndoCollector();
   const kept = { otherKeys: 0, blocked: 0 };
   const reduced = { all: 0, changed: 0 };
@@ -65,14 +68,17 @@ export async function applyImport(
     if (record === undefined ? row?.writeId === MERGED_FLAG : isWrittenDuringImport(record))
       throw createConflict(name);
     if (change.before !== change.after) {
-      const sample = change.after === '' ? removals : others;
+      const kinds = listAccessChanges(change.before, change.after);
+      for (const kind of kinds) accessChanges[kind] = (accessChanges[kind] ?? 0) + 1;
+      const sample = change.after === '' ? removals : kinds.length > 0 ? losses : others;
       if (sample.length < SAMPLE_MAX) sample.push(change);
       undo.add({ descriptor, before: stored, after: text });
     }
     return text === '' ? undefined : { name, text, writeId };
   };
   const records = await current.combine(rows, resolve, (_, { count }) => count === 0 && !isReplace);
-  review?.({ counts, covered, kept, reduced, sample: [...removals, ...others], undo });
+  const sample = [...removals, ...losses, ...others];
+  review?.({ counts, covered, kept, reduced, accessChanges, sample, undo });
   return { records, counts };
 }
 

@@ -5,6 +5,7 @@
  */
 
 import type { WallMs } from '../../core/time.ts';
+import type { AccessCounts } from '../records/removals.ts';
 import type { ReplaceScope } from '../records/replace-scope.ts';
 
 export interface RecordText {
@@ -106,7 +107,8 @@ export interface ImportOutcome {
   readonly kept: { readonly otherKeys: number; readonly blocked: number };
   /** The unlisted records of which `reduceUnlisted` has left something, and those of them that have lost a value. */
   readonly reduced: { readonly all: number; readonly changed: number };
-  /** Up to 100 removals and 100 other changes, in no particular order. */
+  readonly accessChanges: AccessCounts;
+  /** Up to 100 each of the removals, the other changes that `accessChanges` counts, and the rest. */
   readonly sample: readonly RecordChange[];
   readonly undo: UndoData;
 }

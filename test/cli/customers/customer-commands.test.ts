@@ -153,7 +153,7 @@ test('an import that fails or is interrupted changes nothing, and does not hold 
   });
   expect((await load(buildTable(10_300).replaceAll('pro', 'gold'))).errors).toEqual([
     expect.stringMatching(
-      /^standard input, row 2: unknown plan 'gold': expected one of pro, team \(and 10,\d+ more rows: 3, 4, 5, 6, 7, …\)$/,
+      /^standard input, row 2: unknown plan 'gold': expected one of pro, team \(and 10,\d+ more rows: 3, 4, (?:\d+, ){27}32, …\)$/,
     ),
     'standard input: stopped reading, because there are too many errors',
     expect.stringContaining('use --plan'),
