@@ -13,6 +13,8 @@ import { UsageService } from '../gen/weir/admin/v1/usage_pb.ts';
 const BASE_URL = new URL('.', location.href);
 /** Deployments behind one proxy share an origin and its session storage. The path keeps their tokens apart. */
 const TOKEN_STORAGE_KEY = `weir-token:${BASE_URL.pathname}`;
+/** Local storage holds the time of the latest sign-out in any tab, and each tab holds the value from its sign-in. */
+const SIGN_OUT_STORAGE_KEY = `weir-sign-out:${BASE_URL.pathname}`;
 const TIMEOUT_MS = 20_000;
 
 /** Dispatched on `window` when the API rejects the token. */
@@ -28,8 +30,28 @@ export function hasToken(): boolean {
 /** Pass null to sign out. */
 export function storeToken(token: string | null): void {
   isSignedOut = token === null;
-  if (token === null) sessionStorage.removeItem(TOKEN_STORAGE_KEY);
-  else sessionStorage.setItem(TOKEN_STORAGE_KEY, token);
+  if (token === null) {
+    for (const key of [TOKEN_STORAGE_KEY, SIGN_OUT_STORAGE_KEY]) sessionStorage.removeItem(key);
+    return;
+  }
+  sessionStorage.setItem(TOKEN_STORAGE_KEY, token);
+  sessionStorage.setItem(SIGN_OUT_STORAGE_KEY, localStorage.getItem(SIGN_OUT_STORAGE_KEY) ?? '');
+}
+
+export function signOutOtherTabs(): void {
+  localStorage.setItem(SIGN_OUT_STORAGE_KEY, String(Date.now()));
+}
+
+/** Calls `signOut` when another tab signs out, or has done so while this tab was closed or showed another site. */
+export function watchSignOut(signOut: () => void, signal: AbortSignal): void {
+  const check = (): void => {
+    const [own, latest] = [sessionStorage, localStorage].map(
+      (storage) => storage.getItem(SIGN_OUT_STORAGE_KEY) ?? '',
+    );
+    if (hasToken() && own !== latest) signOut();
+  };
+  for (const event of ['storage', 'pageshow']) window.addEventListener(event, check, { signal });
+  check();
 }
 
 const authenticate: Interceptor = (next) => async (request) => {

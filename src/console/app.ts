@@ -3,7 +3,15 @@ import { Code, ConnectError } from '@connectrpc/connect';
 import { h, type JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { GetCallerResponse } from '../gen/weir/admin/v1/admin_pb.ts';
-import { adminApi, describeError, hasToken, storeToken, UNAUTHENTICATED_EVENT } from './api.ts';
+import {
+  adminApi,
+  describeError,
+  hasToken,
+  signOutOtherTabs,
+  storeToken,
+  UNAUTHENTICATED_EVENT,
+  watchSignOut,
+} from './api.ts';
 import { renderIcon } from './components/icons.ts';
 import { el } from './element.ts';
 import { groupDigits } from './format.ts';
@@ -46,9 +54,11 @@ export function App(): JSX.Element | null {
           current.kind === 'signed-out' ? current : { kind: 'signed-out', problem: null },
         );
     };
-    window.addEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated);
+    const listening = new AbortController();
+    window.addEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated, listening);
+    watchSignOut(() => signOut(null), listening.signal);
     void connect();
-    return () => window.removeEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated);
+    return () => listening.abort();
   }, []);
   // Domains and permissions can change while the console is open.
   useEffect(() => {
@@ -58,13 +68,19 @@ export function App(): JSX.Element | null {
   }, [access.kind]);
   const signIn = (token: string): void => {
     storeToken(token);
+    // The form then sees a second refusal as a change.
+    setAccess({ kind: 'signed-out', problem: null });
     void connect();
   };
   if (access.kind === 'connecting') return null;
   if (access.kind === 'signed-out') return h(SignIn, { problem: access.problem, signIn });
   if (access.kind === 'failed')
     return h(ConnectionFailure, { problem: access.problem, retry: () => void connect() });
-  return h(SignedIn, { caller: access.caller, signOut: () => signOut(null) });
+  const signOutEverywhere = (): void => {
+    signOutOtherTabs();
+    signOut(null);
+  };
+  return h(SignedIn, { caller: access.caller, signOut: signOutEverywhere });
 }
 
 function SignedIn({
@@ -98,8 +114,7 @@ function SignedIn({
   return h(
     SessionContext.Provider,
     { value: session },
-    h(Shell, { signOut, togglePause: () => setPollingPaused(!isPollingPaused) }),
-    dialog,
+    h(Shell, { signOut, togglePause: () => setPollingPaused(!isPollingPaused), dialog }),
     el('div.toasts', { role: 'status' }, toast && renderToast(toast, () => setToast(null))),
   );
 }

@@ -1,6 +1,7 @@
 /** Polls the state of all replicas, whichever view is open, and derives their health. */
 
 import { timestampMs } from '@bufbuild/protobuf/wkt';
+import { createContext } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatCount } from '../core/format-count.ts';
 import type {
@@ -47,6 +48,9 @@ export interface Fleet {
   readonly snapshot: Snapshot | undefined;
   readonly health: Health;
 }
+
+/** Tells dialogs that Redis is unavailable. */
+export const RedisOutageContext = createContext(false);
 
 export function useFleet(): Fleet {
   const { isPollingPaused } = useSession();

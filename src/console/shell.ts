@@ -7,7 +7,7 @@ import { renderBrand, renderIcon } from './components/icons.ts';
 import { renderEmpty, renderHeading, type ViewProps } from './components/layout.ts';
 import { SearchBox } from './components/search-box.ts';
 import { el } from './element.ts';
-import { useFleet } from './fleet.ts';
+import { RedisOutageContext, useFleet } from './fleet.ts';
 import { formatLink, useRoute, type ViewName } from './route.ts';
 import { useSession } from './session.ts';
 import { CustomerView } from './views/customer.ts';
@@ -50,9 +50,11 @@ const NAVIGATION = [
 export function Shell({
   signOut,
   togglePause,
+  dialog,
 }: {
   signOut: () => void;
   togglePause: () => void;
+  dialog: JSX.Element | null;
 }): JSX.Element {
   const { caller, isPollingPaused } = useSession();
   const { view, params } = useRoute();
@@ -110,6 +112,7 @@ export function Shell({
         ),
       ),
     ),
+    h(RedisOutageContext.Provider, { value: Boolean(fleet.snapshot?.top.notHeard) }, dialog),
   );
 }
 

@@ -43,7 +43,10 @@ function ChangeButton({ label, kind, build }: ButtonProps): JSX.Element | null {
     {
       type: 'button',
       class: kind,
-      onClick: () => showDialog(h(ChangeDialog, { change: build() })),
+      onClick: () => {
+        const change = build();
+        showDialog(h(ChangeDialog, { key: change.title, change }));
+      },
     },
     label,
   );
@@ -105,12 +108,14 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     content: [
       change.fields.map(renderInput),
       authorFields,
+      renderAlternative(change),
       el(
         'div.field',
         { 'aria-live': 'polite' },
         el('h3', 'Preview'),
         renderPreview(preview, isComplete),
-        failure !== null && renderNote('bad', failure.text),
+        failure !== null &&
+          el('div', { key: failure.count, ref: reveal }, renderNote('bad', failure.text)),
       ),
     ],
     command: formatCommand(change.toCommand(entered), reason),
@@ -122,9 +127,23 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   });
 }
 
+function renderAlternative({ alternative }: Change): Content {
+  if (alternative === undefined) return null;
+  const { text, change } = alternative;
+  return renderNote(
+    'neutral',
+    el('p', text),
+    renderChangeButton(change.title, () => change, 'small'),
+  );
+}
+
+function reveal(element: HTMLElement | null): void {
+  element?.scrollIntoView({ block: 'nearest' });
+}
+
 /** The result stays visible if the operator opens another page, so its title names what was changed. */
 function describeResult(change: Change, values: Values, outcome: Outcome): ChangeResult {
-  const subject = values['domain'] ?? change.subject;
+  const subject = [values['domain'] ?? change.subject, values['value']].filter(Boolean).join(' ');
   const warnings = listWarnings(outcome);
   if (outcome.effects.length + warnings.length === 0)
     return {

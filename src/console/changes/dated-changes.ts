@@ -1,8 +1,9 @@
 /** Defines the dialogs that schedule a plan, add a top-up and cancel a dated value. */
+import { createInvalidError } from '../../core/operation-error.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { DatedValue } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getStoredLimitName, groupDigits } from '../format.ts';
-import { type Change, leavesRejected, NO_CHANGE, type Values } from './change.ts';
+import { type Change, leavesRejected, type Values } from './change.ts';
 import {
   type DomainDescriptor,
   type RecordChange,
@@ -31,7 +32,7 @@ export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[
         ...time,
         name: 'until',
         label: 'Until',
-        hint: 'For a trial. Write 2027-02-01 (UTC) or 2027-02-01T09:00+01:00.',
+        hint: 'The end of a trial. Write 2027-02-01 (UTC) or 2027-02-01T09:00+01:00.',
       },
     ],
     toCommand: (values) => [
@@ -41,12 +42,21 @@ export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[
       descriptor,
       ...toCliOptions(toPlanChange(values)),
     ],
-    // Without a time, the change would be permanent.
-    send: async (values, metadata) =>
-      values['from'] || values['until']
-        ? updateCustomer(target, toPlanChange(values), metadata)
-        : NO_CHANGE,
+    send: async (values, metadata) => {
+      if (values['from'] || values['until'])
+        return updateCustomer(target, toPlanChange(values), metadata);
+      throw createInvalidError('Enter From or Until. For a permanent change, choose Change plan.');
+    },
   };
+}
+
+/** A trial is a plan with only an end. */
+export function buildTrial(target: DomainDescriptor, plans: readonly string[]): Change {
+  const change = buildDatedPlan(target, plans);
+  const fields = change.fields
+    .filter(({ name }) => name !== 'from')
+    .map((field) => ({ ...field, isOptional: false }));
+  return { ...change, title: 'Start trial', successTitle: 'Trial started', fields };
 }
 
 /** The first of `counters` is preselected. */
@@ -74,8 +84,16 @@ export function buildTopUp(target: DomainDescriptor, counters: readonly Counter[
       descriptor,
       ...toCliOptions(toTopUpChange(values)),
     ],
-    send: (values, metadata) =>
-      updateCustomer(target, toTopUpChange(values), { ...metadata, requestId }),
+    send: async (values, metadata) => {
+      const { name, amount = '' } = values;
+      if (/^\+?0+$/.test(amount)) throw createInvalidError('The amount must be at least 1.');
+      const change = toTopUpChange(values);
+      const outcome = await updateCustomer(target, change, { ...metadata, requestId });
+      if (!counters.some((counter) => counter.isUnlimited && getStoredLimitName(counter) === name))
+        return outcome;
+      const warning = `the customer's limit ${name} is unlimited, so the top-up adds nothing`;
+      return { ...outcome, warnings: [...outcome.warnings, warning] };
+    },
   };
 }
 

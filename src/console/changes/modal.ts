@@ -1,8 +1,9 @@
 /** The parts that the change dialog and the import dialog share. */
 import type { JSX } from 'preact';
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { renderCode } from '../components/layout.ts';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { renderCode, renderNote } from '../components/layout.ts';
 import { type Content, el } from '../element.ts';
+import { RedisOutageContext } from '../fleet.ts';
 import { useSession } from '../session.ts';
 
 const AUTHOR_STORAGE_KEY = 'weir-by';
@@ -26,6 +27,7 @@ export function Modal(props: ModalProps): JSX.Element {
   const { title, subject, content, command, submitLabel, isDangerous, canSubmit, isApplying } =
     props;
   const { caller, showDialog } = useSession();
+  const isRedisUnavailable = useContext(RedisOutageContext);
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const element = dialog.current;
@@ -59,6 +61,8 @@ export function Modal(props: ModalProps): JSX.Element {
         el('h2', { id: 'dialog-title' }, title),
         el('p.muted', el('span.name', subject), ` on ${caller.fleet || location.host}`),
       ),
+      isRedisUnavailable &&
+        renderNote('bad', 'Redis is unavailable, so Weir cannot store a change now.'),
       content,
       el('div.field', el('h3', 'Equivalent command'), renderCode([command])),
       el(

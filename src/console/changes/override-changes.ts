@@ -7,7 +7,15 @@ import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { adminApi } from '../api.ts';
 import { formatDateTime, formatEffect, groupDigits, isBlockingOverride } from '../format.ts';
-import { type Change, type ChangeMetadata, type Field, type Outcome, toOutcome } from './change.ts';
+import { stripPort } from '../search/query.ts';
+import {
+  type Change,
+  type ChangeMetadata,
+  type Field,
+  type Outcome,
+  toOutcome,
+  type Values,
+} from './change.ts';
 
 export interface ChangeTarget {
   readonly domain: string;
@@ -25,6 +33,7 @@ export interface LimitChoice extends ChangeTarget {
 
 /** As the `rule` of a clear, this selects a descriptor's block and leaves its other overrides. */
 const BLOCK_SELECTOR = '0';
+const DURATION_MS_MAX = 86_400_000;
 const CLEARED_LISTED_MAX = 5;
 const DURATION: Field = {
   name: 'duration',
@@ -99,6 +108,35 @@ export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
     ],
     send: ({ duration = '' }, metadata) =>
       setOverride(target, { case: 'limit', value: '0' }, duration, metadata),
+  };
+}
+
+/** Blocks an ID, an address or a network under every key. The first of `domains` is preselected. */
+export function buildValueBlock(domains: readonly string[], initialValue: string): Change {
+  const forValues = ({ domain = '', value = '' }: Values): Change =>
+    buildTemporaryBlock({ domain, entries: [{ key: '*', value: stripPort(value) }] });
+  return {
+    ...forValues({}),
+    title: 'Block under every key',
+    subject: 'Every request that has this value',
+    successTitle: 'Value blocked',
+    fields: [
+      {
+        name: 'domain',
+        label: 'Domain',
+        initial: domains[0] ?? '',
+        choices: domains.map((domain) => [domain, domain === '*' ? 'Every domain' : domain]),
+      },
+      {
+        name: 'value',
+        label: 'Value',
+        initial: initialValue,
+        hint: 'An ID, an IP address or a network. Any other client that sends this value under some key is blocked too.',
+      },
+      { ...DURATION, initial: '24h' },
+    ],
+    toCommand: (values) => forValues(values).toCommand(values),
+    send: (values, metadata) => forValues(values).send(values, metadata),
   };
 }
 
@@ -206,7 +244,7 @@ async function setOverride(
   { by, reason, validateOnly }: ChangeMetadata,
 ): Promise<Outcome> {
   const durationMs = parseGoDuration(duration);
-  if (durationMs === null || durationMs <= 0)
+  if (durationMs === null || durationMs <= 0 || durationMs > DURATION_MS_MAX)
     throw createInvalidError(
       `Invalid duration '${duration}': expected a duration such as 30m or 2h, up to 24h.`,
     );

@@ -11,6 +11,8 @@ import { renderBadge, type Tone } from './layout.ts';
 
 /** In a large fleet, every replica can report the same problem. */
 const NOTICES_SHOWN_MAX = 6;
+/** On a phone, three notices would fill the screen, so the banner starts collapsed. */
+const IS_PHONE = matchMedia('(max-width: 860px)').matches;
 const OVERRIDE_KINDS = ['mode_override', 'limit_override', 'leftover_override'];
 const SEVERITY_BADGES: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   critical: ['Critical', 'bad'],
@@ -26,11 +28,13 @@ export function renderBanner({ level, title, notices }: Health): JSX.Element | n
     rows.push(el('li', `${formatCount(omittedCount, 'more notice')}: run weir status to see all.`));
   // Screen readers announce only the title, because the figures in the notices change with every poll.
   return el(
-    `div.banner.${level}`,
+    `details.banner.${level}`,
+    { open: !IS_PHONE },
     el(
-      'div.banner-title',
+      'summary.banner-title',
       renderIcon(level === 'paused' ? 'pause' : 'alert'),
       el('strong', { role: 'alert' }, title),
+      el('span.banner-toggle', 'Details'),
     ),
     el('ul', rows),
   );

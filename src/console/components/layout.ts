@@ -88,7 +88,8 @@ function renderBar(fraction: number, tone: string): JSX.Element {
   return el(
     'span.meter',
     el('span.track', bar),
-    el('span', `${formatNumber(Math.floor(100 * fraction))}%`),
+    // The addend undoes rounding errors: 100 × (23 / 20) is just below 115.
+    el('span', `${formatNumber(Math.floor(100 * fraction + 1e-9))}%`),
   );
 }
 
@@ -161,6 +162,11 @@ const LONG_WORD = /\S{30}/;
 /** Renders bold text for a table cell, which breaks inside a word only if it has a long one. */
 export function renderStrong(text: string): JSX.Element {
   return el(LONG_WORD.test(text) ? 'strong.name' : 'strong', text);
+}
+
+/** Like `renderStrong`, for plain text. */
+export function renderUnbroken(text: string): JSX.Element {
+  return el(LONG_WORD.test(text) ? 'span.name' : 'span.amount', text);
 }
 
 /** Lets a narrow column break the line after a key or an entry instead of inside a value. */

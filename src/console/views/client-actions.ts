@@ -1,5 +1,6 @@
 /** The buttons at the top of a client's page. What they preselect follows the API's verdict. */
 
+import { isAddressKey } from '../../core/envoy-addresses.ts';
 import { getLimitName } from '../../core/rules/limit-name.ts';
 import { findAnyKeyValue, formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type {
@@ -17,12 +18,13 @@ import {
   type DomainDescriptor,
   toDomainDescriptor,
 } from '../changes/customer-changes.ts';
-import { buildDatedPlan, buildTopUp } from '../changes/dated-changes.ts';
+import { buildDatedPlan, buildTopUp, buildTrial } from '../changes/dated-changes.ts';
 import { buildLift } from '../changes/lockout-changes.ts';
 import {
   buildClear,
   buildLimitOverride,
   buildTemporaryBlock,
+  buildValueBlock,
   type LimitChoice,
 } from '../changes/override-changes.ts';
 import type { Content } from '../element.ts';
@@ -133,8 +135,10 @@ function renderPlanActions(
   return [
     counters.length > 0 &&
       renderChangeButton('Change plan', () => buildRecordChange(target, record)),
-    record.plans.length > 0 &&
+    record.plans.length > 0 && [
+      renderChangeButton('Start trial', () => buildTrial(target, record.plans)),
       renderChangeButton('Schedule plan', () => buildDatedPlan(target, record.plans)),
+    ],
     named.length > 0 && renderChangeButton('Top up', () => buildTopUp(target, named)),
   ];
 }
@@ -151,12 +155,18 @@ function renderBlockActions(client: Client): Content {
     unblock !== undefined && renderChangeButton('Unblock', () => unblock, 'primary'),
     !isBlocked &&
       hasLimits &&
-      renderChangeButton(
-        'Block',
-        () => (owner === null ? buildTemporaryBlock(shown) : buildBlock(owner.target, true)),
-        'caution',
-      ),
+      renderChangeButton('Block', () => buildClientBlock(shown, owner), 'caution'),
   ];
+}
+
+function buildClientBlock(shown: DomainDescriptor, owner: Owner | null): Change {
+  const { domain, descriptor, entries } = owner?.target ?? shown;
+  const { value = '' } = entries.find(({ key }) => isAddressKey(key)) ?? entries.at(-1) ?? {};
+  const text = `This block covers ${descriptor}. Requests that have ${value} only under another key or in another descriptor may stay allowed.`;
+  return {
+    ...(owner === null ? buildTemporaryBlock(shown) : buildBlock(owner.target, true)),
+    alternative: { text, change: buildValueBlock([domain], value) },
+  };
 }
 
 /**

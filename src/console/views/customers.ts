@@ -21,6 +21,7 @@ import {
   renderPolled,
   renderSelect,
   renderStat,
+  renderUnbroken,
   type ViewProps,
 } from '../components/layout.ts';
 import { renderPager, renderRefresh } from '../components/list-controls.ts';
@@ -201,11 +202,14 @@ function renderSummary(summary: GetCustomerSummaryResponse | undefined): JSX.Ele
 /** Shows the plan that applies now, and the one that follows. */
 export function renderPlan({ currentPlan, nextPlan }: Customer, none: string): Content {
   const badge = currentPlan === '' ? none : renderBadge(currentPlan, 'accent');
-  return nextPlan === undefined ? badge : [badge, ` then ${nextPlan || 'no plan'}`];
+  return nextPlan === undefined ? badge : [badge, ' then ', renderUnbroken(nextPlan || 'no plan')];
 }
 
-export function formatOwnLimits({ limits }: Customer): string {
-  return limits.map(({ name, amount }) => `${name} ${groupDigits(amount)}`.trim()).join(' · ');
+export function renderOwnLimits({ limits }: Customer, none: string): Content {
+  if (limits.length === 0) return none;
+  return limits.map(({ name, amount }) =>
+    el('div', renderUnbroken(name), ' ', el('span.amount', formatRecord(amount))),
+  );
 }
 
 function renderUsage(counter: Counter | undefined): Content {
@@ -238,7 +242,6 @@ function renderCustomers(
       },
       {
         title: 'Plan',
-        kind: 'short',
         render: (customer) => [
           renderPlan(customer, '–'),
           customer.datedValues.map(({ summary }) => el('small.secondary', formatRecord(summary))),
@@ -248,7 +251,7 @@ function renderCustomers(
       {
         title: 'Own limits',
         kind: 'secondary',
-        render: (customer) => formatOwnLimits(customer) || '–',
+        render: (customer) => renderOwnLimits(customer, '–'),
       },
       {
         title: 'Billing day',

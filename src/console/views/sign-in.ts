@@ -1,6 +1,6 @@
 /** The pages that appear instead of the console: the sign-in form, and a failure to connect. */
 import type { JSX } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { renderBrand } from '../components/icons.ts';
 import { renderNote } from '../components/layout.ts';
 import { el } from '../element.ts';
@@ -13,12 +13,14 @@ export function SignIn({
   signIn: (token: string) => void;
 }): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
+  const [attempts, setAttempts] = useState(0);
   useEffect(() => {
     document.title = 'Sign in · Weir';
     input.current?.select();
   }, [problem]);
   const onSubmit = (event: Event): void => {
     event.preventDefault();
+    setAttempts(attempts + 1);
     signIn(input.current?.value.trim() ?? '');
   };
   return el(
@@ -45,7 +47,12 @@ export function SignIn({
           'Your administrator issues tokens. You stay signed in until you close this tab.',
         ),
       ),
-      problem !== null && el('div', { role: 'alert' }, renderNote('bad', problem)),
+      problem !== null &&
+        el(
+          'div',
+          { role: 'alert' },
+          renderNote('bad', problem, attempts > 1 && ` This was attempt ${attempts}.`),
+        ),
       el('button.primary', { type: 'submit' }, 'Sign in'),
     ),
   );

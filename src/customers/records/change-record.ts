@@ -240,7 +240,7 @@ function addTopUp(earlier: DatedLimit, topUp: DatedLimit, now: WallMs): DatedLim
   if (earlier.until === topUp.until && (haveStarted || earlier.from === topUp.from))
     return { ...earlier, requests: Math.min(UNLIMITED, earlier.requests + topUp.requests) };
   throw createInvalidError(
-    `a limit can have only one dated value, and the customer has '${formatDatedValue(earlier)}': give the same times, or add --cancel ${earlier.name}`,
+    `a limit can have only one dated value, and the customer has '${formatDatedValue(earlier)}': give the same times, or cancel that value first (Remove in the console, or add --cancel ${earlier.name})`,
   );
 }
 
