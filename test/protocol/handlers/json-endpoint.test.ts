@@ -62,6 +62,8 @@ describe('the JSON endpoint', () => {
     const response = await strict(body);
     expect(response).toMatchObject({ status: 403, body: 'Forbidden\n' });
     expect(response.reason).toContain('JSON_REFUNDS_AND_LIMITS=false');
+    const mixed = `{"domain":"modes","descriptors":[{${entries}},{${entries},${field}}]}`;
+    expect((await strict(mixed)).status).toBe(403);
     const plain = `{"domain":"modes","descriptors":[{${entries.replace('"r"', '"s"')}}]}`;
     expect((await strict(plain)).status).toBe(200);
   });
