@@ -77,8 +77,11 @@ export function usePoll<T>(
       clearTimeout(timer);
     };
   }, [key, revision, refreshes, intervalMs]);
+  const { data, error, readAtMs }: Polled<T> = state.key === key ? state : {};
   return {
-    ...(state.key === key && state),
+    data,
+    error,
+    readAtMs,
     refresh: () => setRefreshes(refreshes + 1),
     isRefreshing: state.key !== key || state.refreshes !== refreshes,
   };

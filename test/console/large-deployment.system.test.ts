@@ -173,9 +173,11 @@ function testLists(): void {
     await see('No matching lockouts in any domain');
     await site.second.check('billing', { flash: 'x' }, 2);
     await click('Refresh');
-    await see(/^in \d+ s$/, row('flash=x'));
+    await see(/^in \d+ minutes$/, row('flash=x'));
+    await page.evaluate('{ const { now } = Date; Date.now = () => now() + 700_000; }');
     await see('Ended', row('flash=x'));
     expect(await row('flash=x').getByRole('button').count()).toBe(0);
+    await page.reload();
   });
 }
 

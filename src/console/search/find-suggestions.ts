@@ -1,5 +1,6 @@
 /** Suggests console pages for a search query, such as `acme`, `api acme`, `192.0.2.7` or `customer=acme`. */
 import type { Client } from '@connectrpc/connect';
+import { parseNetwork } from '../../core/rules/networks.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { RefusedKey } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
@@ -208,7 +209,14 @@ function suggestDescriptor(domain: string, found: FoundDescriptor, text: string)
   const { descriptor, isPartial } = found;
   if (!isPartial) {
     const match = descriptor === text ? Match.NAME : Match.EXACT;
-    return { ...suggestClient(domain, descriptor, text, describeState(found)), match };
+    const state = describeState(found);
+    // For an address, an idle `user=192.0.2.7` in one domain comes after the address limit of another.
+    const isGuess =
+      state.activity > Activity.USED &&
+      parseNetwork(text) !== null &&
+      !ADDRESS_ENTRY.test(descriptor);
+    const activity = isGuess ? Activity.NONE : state.activity;
+    return { ...suggestClient(domain, descriptor, text, state), match, activity };
   }
   const entries = parseDescriptor(descriptor)?.entries ?? [];
   return {
