@@ -272,6 +272,11 @@ function testDialogs(): void {
     await page.unrouteAll();
     await submit();
     await see(/^monthly=\+5 /);
+    await click('Top up');
+    await dialog().getByLabel('Amount to add').fill('5');
+    await dialog().getByLabel('Until').fill('2100-01-01');
+    await see('first choose Remove', dialog());
+    await click('Cancel');
     dropFailedCalls();
   });
 
@@ -297,6 +302,7 @@ function testDialogs(): void {
     await click('Cancel');
     for (const [button, label, value, error] of [
       ['Top up', 'Amount to add', '0', 'at least 1'],
+      ['Schedule plan', 'From', '2020-01-01', 'leave From empty'],
       ['Schedule plan', 'Until', '', 'Enter From or Until'],
       ['Start trial', 'Until', '2100-01-01', 'plan basic until'],
     ] as const) {

@@ -190,7 +190,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
     test('keeps a block under a raise, and keeps the raise after Unblock', async () => {
       await weir('override set shop user=evil --limit 0 --for 24h');
       expect(await openClient('shop', 'user=evil')).toMatch(/^Blocked: .*ann blocked .*: abuse/);
-      expectWarning(await change('Override limit'), /still blocked/);
+      expectWarning(await change('Override limit'), /still block(?:s|ed)/);
       expect((await send('shop', 'user=evil')).status).toBe(429);
       await see('Not in force', row('10/day').last());
       await audit();
@@ -266,7 +266,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       for (const target of ['*=203.0.113.50', address])
         await weir(`override set shop ${target} --limit 0`);
       await openClient('shop', address);
-      expectWarning(await change('Unblock'), /still blocked/);
+      expectWarning(await change('Unblock'), /still block(?:s|ed)/);
       expect((await send('shop', address)).status).toBe(429);
       await openClient('shop', address);
       expect((await change('Unblock')).isGreen).toBe(true);
@@ -279,7 +279,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       expectWarning(await change('Override limit'), /still locked out.*Lift lockout/s);
       await weir('customer block shop guest=ann');
       await open('lockouts?domain=shop');
-      expectWarning(await change('Lift'), /still blocked/);
+      expectWarning(await change('Lift'), /still block(?:s|ed)/);
       expect((await send('shop', 'guest=ann')).status).toBe(429);
     });
 
@@ -306,7 +306,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       await weir(`customer block saas customer=${id}`);
       await weir(command);
       await openClient('saas', `customer=${id}`);
-      expectWarning(await change('Unblock'), /still blocked/);
+      expectWarning(await change('Unblock'), /still block(?:s|ed)/);
       expect((await send('saas', request)).status).toBe(429);
       expect(await openClient('saas', `customer=${id}`)).toMatch(/^Blocked/);
       expect((await change('Unblock')).isGreen).toBe(true);

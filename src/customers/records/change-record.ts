@@ -62,6 +62,8 @@ export interface ChangeContext {
   readonly receiptIds?: ReadonlyMap<string, string> | undefined;
   /** The billing day that a longer descriptor inherits through `customer_key`. */
   readonly inheritedBillingDay?: string;
+  /** Errors name the console's controls instead of options of the CLI. */
+  readonly isConsole?: boolean | undefined;
 }
 
 export interface ChangeResult {
@@ -226,7 +228,7 @@ function add(result: ChangeResult, value: DatedValue, context: ChangeContext): v
   else {
     const { dated = [] } = result.record;
     const earlier = dated.find((other) => getDatedField(other) === field);
-    const sum = earlier && earlier.kind !== 'plan' ? addTopUp(earlier, value, now) : value;
+    const sum = earlier && earlier.kind !== 'plan' ? addTopUp(earlier, value, context) : value;
     result.record = {
       ...result.record,
       dated: [...dated.filter((other) => other !== earlier), sum],
@@ -235,19 +237,23 @@ function add(result: ChangeResult, value: DatedValue, context: ChangeContext): v
   }
 }
 
-function addTopUp(earlier: DatedLimit, topUp: DatedLimit, now: WallMs): DatedLimit {
+function addTopUp(
+  earlier: DatedLimit,
+  topUp: DatedLimit,
+  { now, isConsole }: ChangeContext,
+): DatedLimit {
   const haveStarted = isActive(earlier, now) && isActive(topUp, now);
   if (earlier.until === topUp.until && (haveStarted || earlier.from === topUp.from))
     return { ...earlier, requests: Math.min(UNLIMITED, earlier.requests + topUp.requests) };
   throw createInvalidError(
-    `a limit can have only one dated value, and the customer has '${formatDatedValue(earlier)}': give the same times, or cancel that value first (Remove in the console, or add --cancel ${earlier.name})`,
+    `a limit can have only one dated value, and the customer has '${formatDatedValue(earlier)}': give the same times, or ${isConsole ? 'first choose Remove beside that value' : `add --cancel ${earlier.name}`}`,
   );
 }
 
 function buildDatedValues(
   record: CustomerRecord,
   change: CustomerChange,
-  { rules, now, eventAtMs = now, inheritedBillingDay = '' }: ChangeContext,
+  { rules, now, eventAtMs = now, inheritedBillingDay = '', isConsole }: ChangeContext,
 ): DatedValue[] {
   const { plan, limits = [], clearLimits, billingDay, blocked, datedValues } = change;
   const removesLimit = clearLimits === true || limits.some(({ amount }) => amount === '');
@@ -281,7 +287,7 @@ function buildDatedValues(
       rules: value.kind === 'top-up' ? selectRules(value.name, rules) : sharedRules,
       billingDay: record.billingDay || inheritedBillingDay,
     };
-    return { ...value, ...resolveSpan(change, periods, eventAtMs) };
+    return { ...value, ...resolveSpan(change, periods, eventAtMs, isConsole) };
   });
 }
 

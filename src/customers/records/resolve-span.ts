@@ -17,9 +17,15 @@ interface Periods {
 }
 
 /** `at` is the time of the change. Throws an OperationError if a time is invalid, ambiguous or earlier. */
-export function resolveSpan(change: CustomerChange, periods: Periods, at: WallMs): Span {
+export function resolveSpan(
+  change: CustomerChange,
+  periods: Periods,
+  at: WallMs,
+  isConsole = false,
+): Span {
   const resolve = (text: string, start: WallMs): WallMs => {
-    const time = text === 'period-end' ? selectPeriodEnd(periods, start) : parseTime(text);
+    const time =
+      text === 'period-end' ? selectPeriodEnd(periods, start, isConsole) : parseTime(text);
     if (time !== null && time >= TIME_END)
       throw createInvalidError(
         'period-end is after the year 9999: give an earlier time for --from',
@@ -33,13 +39,13 @@ export function resolveSpan(change: CustomerChange, periods: Periods, at: WallMs
   const until = change.until === undefined ? Infinity : resolve(change.until, from || at);
   if (from > 0 && from + 1000 <= at)
     throw createInvalidError(
-      `the start ${formatInstant(from)} is in the past: give a later time, or omit --from to start now`,
+      `the start ${formatInstant(from)} is in the past: give a later time, or ${isConsole ? 'leave From empty' : 'omit --from'} to start now`,
     );
   if (until > Math.max(from, at)) return { from, until };
   throw createInvalidError(
     until > at
-      ? `the end ${formatInstant(until)} is not after the start: give a later time for --until`
-      : `the end ${formatInstant(until)} is in the past: give a later time, or use --cancel to end a dated value now`,
+      ? `the end ${formatInstant(until)} is not after the start: give a later time for ${isConsole ? 'Until' : '--until'}`
+      : `the end ${formatInstant(until)} is in the past: give a later time, or ${isConsole ? 'choose Remove' : 'use --cancel'} to end a dated value now`,
   );
 }
 
@@ -56,7 +62,7 @@ export function hasSoldPeriod({ limit: { window } }: Rule): boolean {
 }
 
 /** Prefers billing periods (`starts_on`), and then windows of a day or more. */
-function selectPeriodEnd({ rules, billingDay }: Periods, at: WallMs): WallMs {
+function selectPeriodEnd({ rules, billingDay }: Periods, at: WallMs, isConsole: boolean): WallMs {
   const fixed = rules.filter(({ limit }) => !limit.window.isMetered);
   const candidates = [
     fixed.filter(({ startsOn }) => startsOn !== null),
@@ -67,7 +73,7 @@ function selectPeriodEnd({ rules, billingDay }: Periods, at: WallMs): WallMs {
     const [end, name] = [findPeriodEnd(rule, billingDay, at), formatLimitName(rule)];
     if (end === null)
       throw createInvalidError(
-        `period-end is unknown, because requests supply the billing day of ${name}: give a time, or set --billing-day first`,
+        `period-end is unknown, because requests supply the billing day of ${name}: give a time, or set ${isConsole ? 'Billing day under Change plan' : '--billing-day'} first`,
       );
     names.set(end, name);
   }

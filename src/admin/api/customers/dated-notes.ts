@@ -1,8 +1,9 @@
 /** Tells the caller what a change means for the record's dated values, where that could be a surprise. */
+
 import { formatInstant } from '../../../core/rules/civil-month.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
-import type { WallMs } from '../../../core/time.ts';
 import { quoteForShell } from '../../../core/visible-text.ts';
+import type { ChangeContext } from '../../../customers/records/change-record.ts';
 import { selectRules } from '../../../customers/records/change-record.ts';
 import {
   type DatedValue,
@@ -26,7 +27,7 @@ export function warnAboutEndedValues({ before, after, fields }: AppliedChange): 
 }
 
 /** Names the dated values that the change has ended, and those that still lie over a field that it has set. */
-export function describeDatedValues(change: AppliedChange): string[] {
+export function describeDatedValues(change: AppliedChange, isConsole = false): string[] {
   const { before, after, fields } = change;
   const { dated = [] } = readRecord(after);
   const earlier = new Set(readRecord(before).dated?.map(formatDatedValue));
@@ -42,7 +43,7 @@ export function describeDatedValues(change: AppliedChange): string[] {
       return [];
     const plan = isScheduledPlan(value) ? 'scheduled-plan' : 'temporary-plan';
     const name = isPlan ? (hasTwoPlans ? plan : 'plan') : value.name;
-    return `'${text}' stays: to end it, use --cancel ${quoteForShell(name)}`;
+    return `'${text}' stays: to end it, ${isConsole ? 'choose Remove' : `use --cancel ${quoteForShell(name)}`}`;
   });
   return [...warnAboutEndedValues(change), ...staying];
 }
@@ -52,14 +53,14 @@ export function warnAboutTopUps(
   { before, after }: AppliedChange,
   rules: readonly Rule[],
   billingDay: string,
-  now: WallMs,
+  { now, isConsole }: Pick<ChangeContext, 'now' | 'isConsole'>,
 ): string[] {
   const describe = (value: DatedValue): string[] => {
     const [rule] = value.kind === 'top-up' ? selectRules(value.name, rules) : [];
     const end = rule && findPeriodEnd(rule, billingDay, Math.max(now, value.from));
     if (!end || value.until <= end) return [];
     return [
-      `'${formatDatedValue(value)}' is granted again in the period that starts at ${formatInstant(end)}: to grant it once, cancel it and use --until period-end`,
+      `'${formatDatedValue(value)}' is granted again in the period that starts at ${formatInstant(end)}: to grant it once, ${isConsole ? 'remove it, and top up until' : 'cancel it and use --until'} period-end`,
     ];
   };
   return before === after ? [] : (readRecord(after).dated ?? []).flatMap(describe);
