@@ -153,12 +153,12 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       await envoy.statuses(29, '/', { 'x-user-id': 'ann' });
       expect(await compare('Rejected', 429)).toContain('5/day');
       const raise = await change('Override limit');
-      expect(raise).toMatchObject({ isGreen: true, preview: expect.stringContaining('36/day') });
-      expect(await compare('Allowed', 200)).toContain('5 left');
+      expect(raise).toMatchObject({ isGreen: true, preview: expect.stringContaining('35/day') });
+      expect(await compare('Allowed', 200)).toContain('4 left');
       expect((await change('Block')).isGreen).toBe(false);
       await compare('Blocked', 429);
       expect((await change('Unblock')).isGreen).toBe(true);
-      expect(await compare('Allowed', 200)).toContain('4 left');
+      expect(await compare('Allowed', 200)).toContain('3 left');
     });
 
     test("gives a token bucket's wait for the next token", async () => {
@@ -192,7 +192,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       expect(await openClient('shop', 'user=evil')).toMatch(/^Blocked: .*ann blocked .*: abuse/);
       expectWarning(await change('Override limit'), /still block(?:s|ed)/);
       expect((await send('shop', 'user=evil')).status).toBe(429);
-      await see('Not in force', row('10/day').last());
+      await see('10/day', row('Not in force'));
       await audit();
       expect((await change('Unblock')).isGreen).toBe(true);
       expect(await send('shop', 'user=evil')).toMatchObject({ status: 200, limit: 10 });
@@ -292,7 +292,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       const topUp = await change('Top up', { 'Amount to add': '100' });
       for (const result of [upgrade, topUp]) {
         expectWarning(result, /override/);
-        expect(result.preview).not.toMatch(/50\/month instead/);
+        expect(result.preview).toContain('stays at 25/month');
       }
       expect(await send('saas', 'customer=held')).toMatchObject({ status: 429, limit: 25 });
     });

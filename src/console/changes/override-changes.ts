@@ -2,6 +2,7 @@
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../core/operation-error.ts';
 import { formatTarget } from '../../core/rules/limit-name.ts';
+import { BLOCK_NAME } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
@@ -31,8 +32,6 @@ export interface LimitChoice extends ChangeTarget {
   readonly suggested: string;
 }
 
-/** As the `rule` of a clear, this selects a descriptor's block and leaves its other overrides. */
-const BLOCK_SELECTOR = '0';
 const DURATION_MS_MAX = 86_400_000;
 const CLEARED_LISTED_MAX = 5;
 const DURATION: Field = {
@@ -183,7 +182,8 @@ export function buildModeOverride(domains: readonly string[], initialDomain: str
 export function buildClear(override: Override): Change {
   const { domain = '', rule: named = '', entries = [] } = override.target ?? {};
   const isBlock = isBlockingOverride(override);
-  const rule = isBlock ? BLOCK_SELECTOR : named;
+  // Without a rule, the descriptor's raises would be cleared too.
+  const rule = isBlock ? BLOCK_NAME : named;
   const target = { domain, rule, entries };
   const limitArguments = entries.length > 0 && rule !== '' ? ['--limit', rule] : [];
   return {
