@@ -251,6 +251,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       expect(verdict).not.toContain('blocked');
       expect((await change('Override limit')).isGreen).toBe(true);
       expect((await send('shop', 'member=new')).status).toBe(200);
+      await weir('override clear shop members');
     });
 
     test('previews a factor as the cut that it is', async () => {

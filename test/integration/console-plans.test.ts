@@ -76,7 +76,7 @@ describeWithChromium('plans in the console', (chromiumPath) => {
     await open('usage?domain=shop&limit=requests');
     await page.getByRole('link', { name: /acme/ }).click();
     await page.getByRole('heading', { name: 'customer=acme', exact: true }).waitFor();
-    await see('tokens allows 100/month, and the quota is exhausted');
+    await see('by the limit tokens (100/month)');
     await page.getByRole('link', { name: /requests/ }).click();
     await see('Another limit rejects this customer');
     await change('Change plan', { Plan: 'pro' }, 'tokens: 1,000/month');

@@ -162,7 +162,7 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await option('tenant=hooli,meter=tokens').waitFor();
       await page.keyboard.press('Enter');
       await page.getByRole('heading', { name: 'tenant=hooli', exact: true }).waitFor();
-      await see('tokens allows 1/year, and the quota is exhausted');
+      await see(/is rejected for .* by the limit tokens \(1\/year\)/);
       expect(await page.getByText('No counters').count()).toBe(0);
       await weir('customer set meters tenant=hooli --limit tokens=4 --reason test');
       await page.goto(`http://${server}/#/customers?domain=meters`);
@@ -196,9 +196,9 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await weir('override set plans team=red --limit 0 --reason test');
       await visit('Overrides');
       await click('Clear', row('team=red'));
-      await confirm('Unblock', 'team=red');
+      await confirm('Unblock anyway', 'still blocks this client');
       await see('Saved with a warning');
-      await see(/still blocked: to see why, run weir customer get plans team=red$/);
+      await see('The record of team=red still blocks this client: choose Unblock.');
       await click('Dismiss');
       expect(await first.check('plans', { team: 'red' })).toBe(429);
       await weir('customer unblock plans team=red --reason test');
@@ -225,7 +225,7 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await click('Dismiss');
       await search('192.0.2.7');
       await option('Locked out').click();
-      await see('is locked out until');
+      await see('is locked out for');
       await click('Lift lockout');
       await confirm('Lift lockout', 'is reset');
       expect(await request('/login', '192.0.2.7')).toBe(200);
