@@ -38,6 +38,8 @@ export interface Owner {
   readonly polled: Polled<GetCustomerResponse | undefined>;
   /** The page shows only one of the customer's longer descriptors. */
   readonly isMeterPage: boolean;
+  /** The decisions for the whole customer. Empty unless `isMeterPage`. */
+  readonly nextRequests: readonly NextRequest[];
 }
 
 interface Client {
