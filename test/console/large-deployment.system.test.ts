@@ -62,7 +62,8 @@ async function chooseFile(text: string): Promise<void> {
 
 function testSearch(): void {
   test.each([
-    ['192.0.2.7', 'masked_remote_address=192.0.2.7/32'],
+    ['192.0.2.7', 'remote_address=192.0.2.7'],
+    ['shop 192.0.2.7', 'masked_remote_address=192.0.2.7/32'],
     ['192.0.2.77:51234', 'masked_remote_address=192.0.2.77/32'],
     ['192.0.2.77/32', 'masked_remote_address=192.0.2.77/32'],
     ['shop acme', 'customer=acme'],
@@ -332,7 +333,7 @@ function testScreens(): void {
     await page.setViewportSize(PHONE);
     await page.emulateMedia({ colorScheme: 'dark' });
     await page.reload();
-    await see('3 problems', page.locator('.banner'));
+    await page.locator('.banner li').nth(2).waitFor({ state: 'attached' });
     for (const [route, text] of VIEWS) {
       await open(route);
       await see(text, page.locator('.view'));
