@@ -411,4 +411,15 @@ describeWithChromium('the console of a large deployment', (chromiumPath) => {
     await page.getByRole('navigation').waitFor();
     dropFailedCalls();
   });
+
+  test('a dialog says that Redis is unavailable before the change is submitted', async () => {
+    await open('limits?domain=gw');
+    await click('Override', row('orders'));
+    await Promise.all(
+      [...site.sentinel.sentinels, ...site.sentinel.nodes].map((node) => node.kill()),
+    );
+    await see('Redis is unavailable', dialog());
+    await page.close();
+    dropFailedCalls();
+  });
 });

@@ -187,6 +187,16 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       expect((await send('shop', 'two=bob')).status).toBe(429);
     });
 
+    test('warns before an override that an earlier one outranks, and marks the loser', async () => {
+      for (const name of ['two-day', 'two-year'])
+        await weir(`override set shop two=cat --limit ${name}=2`);
+      await send('shop', 'two=cat', 3);
+      await openClient('shop', 'two=cat');
+      expectWarning(await change('Override limit'), /takes precedence/);
+      expect(await send('shop', 'two=cat')).toMatchObject({ status: 429, limit: 2 });
+      await see('× the limit', row('Not in force'));
+    });
+
     test('keeps a block under a raise, and keeps the raise after Unblock', async () => {
       await weir('override set shop user=evil --limit 0 --for 24h');
       expect(await openClient('shop', 'user=evil')).toMatch(/^Blocked: .*ann blocked .*: abuse/);

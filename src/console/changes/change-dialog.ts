@@ -154,7 +154,7 @@ function describeResult(change: Change, values: Values, outcome: Outcome): Chang
   const credit = buildSuggestedCredit(outcome);
   return {
     title: `${warnings.length > 0 ? 'Saved with a warning' : change.successTitle}: ${subject}`,
-    lines: [...warnings, ...outcome.effects],
+    lines: warnings.length > 0 ? warnings : outcome.effects,
     isWarning: warnings.length > 0 || change.isBlock === true || leavesRejected(outcome),
     action: credit && renderChangeButton(credit.title, () => credit, 'small'),
   };

@@ -170,7 +170,7 @@ export function renderUnbroken(text: string): JSX.Element {
 }
 
 /** Lets a narrow column break the line after a key or an entry instead of inside a value. */
-function renderDescriptorText(descriptor: string): Content {
+export function renderDescriptorText(descriptor: string): Content {
   return shortenNames(descriptor)
     .split(/(?<=[=,])/)
     .map((part, index) => [index > 0 && el('wbr'), part]);

@@ -80,6 +80,7 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
   const undoneIds = findUndoneIds(entries);
   const renderChange = (entry: HistoryEntry): Content => [
     el('strong', entry.title),
+    entry.at !== undefined && el('small.phone', formatDateTime(entry.at)),
     showsTarget && el('div.phone', renderTarget(entry)),
     el('small', localizeTimes(describeDifference(entry))),
     entry.diff.map((line) => el('small', el('code', line))),
@@ -110,11 +111,7 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
       showsTarget && { title: 'Target', kind: 'secondary', render: renderTarget },
       {
         title: 'Author and reason',
-        render: ({ at, by, reason }) => [
-          by,
-          el('small', reason),
-          at !== undefined && el('small.phone', formatDateTime(at)),
-        ],
+        render: ({ by, reason }) => [by, el('small', reason)],
       },
     ],
   });

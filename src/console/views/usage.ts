@@ -82,7 +82,8 @@ export function UsageView({ params }: ViewProps): JSX.Element {
         'div.toolbar',
         renderDomainSwitch('usage', caller.domains, domain),
         limit !== '' && renderSelectors(limits.data, { limit, period, search }, update),
-        renderRefresh(listing, `${formatCount(listing.data?.rows.length ?? 0, 'row')}, read`),
+        limit !== '' &&
+          renderRefresh(listing, `${formatCount(listing.data?.rows.length ?? 0, 'row')}, read`),
       ),
       complete !== undefined && renderNotes(complete.summary),
       limit === ''

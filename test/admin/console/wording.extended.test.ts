@@ -73,26 +73,26 @@ describeWithChromium('with reworded responses, the console', (chromiumPath) => {
   test('shows that the mode of a domain decides', async () => {
     const { change, see } = await start();
     await change('override set shop --mode closed');
-    await see(ANN, 'The domain is closed, so its limits reject all requests.');
+    await see(ANN, /^Rejected$/);
     await change('override set shop --mode open');
-    await see(ANN, 'The domain is open, so no limit is enforced.');
+    await see(ANN, /^Allowed$/);
   });
 
   test('shows that SHADOW_MODE takes precedence over a closed domain', async () => {
     const { change, see } = await start({ SHADOW_MODE: 'true' });
     await change('override set shop --mode closed');
-    await see(ANN, 'SHADOW_MODE is on: no request is rejected.');
+    await see(ANN, /^Allowed$/);
   });
 
   test('shows who blocked a customer', async () => {
     const { change, see } = await start();
     await change('customer set shop user=ann --limit yearly=9');
     await change('customer block shop user=ann');
-    await see(ANN, /^bob blocked this customer on .*: fraud$/, 'Customer blocked');
+    await see(ANN, /bob blocked this customer on .*: fraud\.$/, 'Customer blocked');
     await change('customer unblock shop user=ann');
     await see(ANN, 'Customer unblocked');
     await change('override set shop user=ann --limit 0');
-    await see(ANN, /^bob blocked this client until .*: fraud$/);
+    await see(ANN, /bob blocked this client until .*: fraud\.$/);
   });
 
   test('shows an unlimited customer, and the options of limits', async () => {
