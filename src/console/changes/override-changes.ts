@@ -110,12 +110,14 @@ export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
   };
 }
 
+function toValueBlock({ domain = '', value = '' }: Values): Change {
+  return buildTemporaryBlock({ domain, entries: [{ key: '*', value: stripPort(value) }] });
+}
+
 /** Blocks an ID, an address or a network under every key. The first of `domains` is preselected. */
 export function buildValueBlock(domains: readonly string[], initialValue: string): Change {
-  const forValues = ({ domain = '', value = '' }: Values): Change =>
-    buildTemporaryBlock({ domain, entries: [{ key: '*', value: stripPort(value) }] });
   return {
-    ...forValues({}),
+    ...toValueBlock({}),
     title: 'Block under every key',
     subject: 'Every request that has this value',
     successTitle: 'Value blocked',
@@ -134,8 +136,8 @@ export function buildValueBlock(domains: readonly string[], initialValue: string
       },
       { ...DURATION, initial: '24h' },
     ],
-    toCommand: (values) => forValues(values).toCommand(values),
-    send: (values, metadata) => forValues(values).send(values, metadata),
+    toCommand: (values) => toValueBlock(values).toCommand(values),
+    send: (values, metadata) => toValueBlock(values).send(values, metadata),
   };
 }
 

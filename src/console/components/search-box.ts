@@ -12,27 +12,13 @@ import { useSession } from '../session.ts';
 import { renderIcon } from './icons.ts';
 
 export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JSX.Element {
-  const { caller } = useSession();
   const input = useRef<HTMLInputElement>(null);
   const [text, setText] = useState('');
   const [isFocused, setFocused] = useState(false);
   const [chosenIndex, setChosenIndex] = useState<number | null>(null);
   // Remembers that Enter was pressed, because the suggestions may not have arrived yet.
   const [isSubmitted, setSubmitted] = useState(false);
-  const query = useDebounced(text.trim());
-  const { domains, hasCustomerStore } = caller;
-  const sources = {
-    domains,
-    ruleApi,
-    customerApi: hasCustomerStore ? customerApi : null,
-    rejected,
-  };
-  const { data } = usePoll(
-    async (signal) => (query === '' ? undefined : findSuggestions(query, { ...sources, signal })),
-    [query],
-    null,
-  );
-  const result = query === text.trim() ? data : undefined;
+  const result = useSearch(text.trim(), rejected);
   const suggestions = result?.suggestions ?? [];
   const changeText = (value: string): void => {
     setText(value);
@@ -95,6 +81,24 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
         status && el('p.muted', status),
       ),
   );
+}
+
+/** Returns undefined until the result for `text` has arrived. */
+function useSearch(text: string, rejected: readonly RefusedKey[]): SearchResult | undefined {
+  const query = useDebounced(text);
+  const { domains, hasCustomerStore } = useSession().caller;
+  const sources = {
+    domains,
+    ruleApi,
+    customerApi: hasCustomerStore ? customerApi : null,
+    rejected,
+  };
+  const { data } = usePoll(
+    async (signal) => (query === '' ? undefined : findSuggestions(query, { ...sources, signal })),
+    [query],
+    null,
+  );
+  return query === text ? data : undefined;
 }
 
 function describeStatus(

@@ -92,6 +92,10 @@ function renderLimitActions(
   next: NextRequest | undefined,
 ): Content {
   const lockedOut = counters.find(({ blockedUntil }) => blockedUntil !== undefined);
+  const addDescriptor = (limit: LimitChoice): LimitChoice => {
+    const own = formatDescriptor(limit.entries);
+    return own === descriptor ? limit : { ...limit, name: `${limit.name} of ${own}` };
+  };
   return [
     lockedOut !== undefined &&
       renderChangeButton(
@@ -102,7 +106,8 @@ function renderLimitActions(
     counters.length > 0 &&
       renderChangeButton(
         'Override limit',
-        () => buildLimitOverride(`${domain} ${descriptor}`, listRaises(counters)),
+        () =>
+          buildLimitOverride(`${domain} ${descriptor}`, listRaises(counters).map(addDescriptor)),
         next?.cause === 'block' || lockedOut ? '' : 'primary',
       ),
   ];
@@ -171,6 +176,10 @@ function buildClientBlock(shown: DomainDescriptor, owner: Owner | null): Change 
   };
 }
 
+function isByValue({ target }: Override): boolean {
+  return findAnyKeyValue(target?.entries) !== null;
+}
+
 /**
  * Each block has its own author and reason, so a dialog lifts only one, and those that cover other clients come last. The
  * list includes stored blocks that reject nothing now, as in an open domain.
@@ -183,14 +192,12 @@ function listUnblocks({ shown, usage, record, owner }: Client): Change[] {
     ),
     ...nextRequests.flatMap(({ blockedRecords }) => blockedRecords),
   ];
-  const isWide = ({ target }: Override): number =>
-    Number(findAnyKeyValue(target?.entries) !== null);
   const overrides = [
     ...nextRequests.flatMap(({ blocks }) => blocks),
     ...(record?.overrides.filter(isBlockingOverride) ?? []),
   ];
   return [
     ...records.map((blocked) => buildBlock(toDomainDescriptor(shown.domain, blocked), false)),
-    ...overrides.toSorted((a, b) => isWide(a) - isWide(b)).map(buildClear),
+    ...overrides.toSorted((a, b) => Number(isByValue(a)) - Number(isByValue(b))).map(buildClear),
   ];
 }

@@ -1,10 +1,5 @@
 /** Finds the changes of a record that take something from a customer, or let a blocked one in. */
-import {
-  type CustomerRecord,
-  EMPTY_RECORD,
-  isJsonRecord,
-  parseCustomerRecord,
-} from './customer-record.ts';
+import { EMPTY_RECORD, isJsonRecord, parseCustomerRecord } from './customer-record.ts';
 import { getDatedField } from './dated-value.ts';
 import type { AccessChange } from './removals.ts';
 
@@ -12,8 +7,8 @@ import type { AccessChange } from './removals.ts';
 export function listAccessChanges(beforeText: string, afterText: string): AccessChange[] {
   // Only a JSON record can have a block, so a first import of a million plans parses nothing.
   if (beforeText === afterText || (beforeText === '' && !isJsonRecord(afterText))) return [];
-  const parse = (text: string): CustomerRecord => parseCustomerRecord(text) ?? EMPTY_RECORD;
-  const [before, after] = [parse(beforeText), parse(afterText)];
+  const before = parseCustomerRecord(beforeText) ?? EMPTY_RECORD;
+  const after = parseCustomerRecord(afterText) ?? EMPTY_RECORD;
   const datedFields = after.dated?.map(getDatedField) ?? [];
   const changes: readonly (AccessChange | false)[] = [
     before.isBlocked && !after.isBlocked && 'unblocked',

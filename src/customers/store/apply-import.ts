@@ -52,6 +52,12 @@ export async function applyImport(
     else if (after === '') counts.removed += 1;
     else counts[before === '' ? 'added' : 'changed'] += 1;
   };
+  const addToSample = (change: RecordChange): void => {
+    const kinds = listAccessChanges(change.before, change.after);
+    for (const kind of kinds) accessChanges[kind] = (accessChanges[kind] ?? 0) + 1;
+    const sample = change.after === '' ? removals : kinds.length > 0 ? losses : others;
+    if (sample.length < SAMPLE_MAX) sample.push(change);
+  };
   const resolve = (record: StoredRecord | undefined, row: StoredRecord | undefined) => {
     const { name } = (record ?? row) as StoredRecord;
     const stored = record?.text ?? '';
@@ -68,10 +74,7 @@ export async function applyImport(
     if (record === undefined ? row?.writeId === MERGED_FLAG : isWrittenDuringImport(record))
       throw createConflict(name);
     if (change.before !== change.after) {
-      const kinds = listAccessChanges(change.before, change.after);
-      for (const kind of kinds) accessChanges[kind] = (accessChanges[kind] ?? 0) + 1;
-      const sample = change.after === '' ? removals : kinds.length > 0 ? losses : others;
-      if (sample.length < SAMPLE_MAX) sample.push(change);
+      addToSample(change);
       undo.add({ descriptor, before: stored, after: text });
     }
     return text === '' ? undefined : { name, text, writeId };

@@ -19,25 +19,24 @@ const ACTION_TITLES: Readonly<Record<ChangeDetails['action'], string>> = {
 const ZERO_LIMIT = /^limit 0\b/;
 
 export function formatHistoryTitle(descriptor: string, details: Partial<ChangeDetails>): string {
-  const {
-    action,
-    wasBlocked,
-    isBlocked,
-    fields = [],
-    rule = '',
-    before = '',
-    after = '',
-  } = details;
-  if (details.undoneId !== undefined) return 'Import undone';
+  const { action, wasBlocked, isBlocked, fields = [], undoneId } = details;
+  if (action === undefined) return '';
+  if (undoneId !== undefined) return 'Import undone';
   const changesOnlyBlock = fields.every((field) => field === 'blocked');
-  if (action === 'customer-set' || (action === 'customer-deleted' && changesOnlyBlock)) {
-    if (wasBlocked !== isBlocked) return isBlocked ? 'Customer blocked' : 'Customer unblocked';
-  } else if (descriptor !== '' && rule === '') {
-    const isValue = findAnyKeyValue(parseDescriptor(descriptor)?.entries) !== null;
-    const noun = isValue ? 'Value' : 'Client';
-    if (action === 'override-set' && ZERO_LIMIT.test(after)) return `${noun} blocked`;
-    if (action === 'override-cleared' && ZERO_LIMIT.test(before)) return `${noun} unblocked`;
-  }
+  const isUpdate = action === 'customer-set' || (action === 'customer-deleted' && changesOnlyBlock);
+  if (isUpdate && wasBlocked !== isBlocked)
+    return `Customer ${isBlocked ? 'blocked' : 'unblocked'}`;
   // A newer release may have stored another action.
-  return action === undefined ? '' : (ACTION_TITLES[action] ?? action);
+  return formatOverrideBlock(descriptor, details) ?? ACTION_TITLES[action] ?? action;
+}
+
+/** Returns null unless the entry sets or clears an override that blocks a client. */
+function formatOverrideBlock(
+  descriptor: string,
+  { action, rule = '', before = '', after = '' }: Partial<ChangeDetails>,
+): string | null {
+  if (descriptor === '' || rule !== '') return null;
+  const noun = findAnyKeyValue(parseDescriptor(descriptor)?.entries) === null ? 'Client' : 'Value';
+  if (action === 'override-set' && ZERO_LIMIT.test(after)) return `${noun} blocked`;
+  return action === 'override-cleared' && ZERO_LIMIT.test(before) ? `${noun} unblocked` : null;
 }

@@ -22,9 +22,16 @@ test('the history names what happened, and is filtered by words', { tags: 'slow'
   const { undoId } = await shop.load({ 'customer=dan': PRO });
   await shop.write('UndoImport', { undoId });
   expect(await listTitles()).toEqual([
-    ...['Customer blocked', 'Customer unblocked', 'Customer blocked', 'Record deleted'],
-    ...['Value blocked', 'Client blocked', 'Override set', 'Value unblocked'],
-    ...['Customers imported', 'Import undone'],
+    'Customer blocked',
+    'Customer unblocked',
+    'Customer blocked',
+    'Record deleted',
+    'Value blocked',
+    'Client blocked',
+    'Override set',
+    'Value unblocked',
+    'Customers imported',
+    'Import undone',
   ]);
   expect(await shop.history('customer=dan')).toMatchObject([{ undoneId: undoId }, {}]);
   expect(await listTitles('EVE rex')).toEqual(['Value unblocked']);
