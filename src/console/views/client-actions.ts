@@ -158,12 +158,13 @@ function renderBlockActions(client: Client): Content {
     usage?.nextRequests[0]?.cause === 'block' ||
     [record, owner?.polled.data].some((known) => known?.customer?.blocked);
   const hasLimits = (usage?.counters.length ?? 0) + others.length > 0;
+  // Without gaps in the list, Block turns into Unblock in place, and keeps the focus.
   return [
     unblock !== undefined && renderChangeButton('Unblock', () => unblock, 'primary'),
     !isBlocked &&
       hasLimits &&
       renderChangeButton('Block', () => buildClientBlock(shown, owner), 'caution'),
-  ];
+  ].filter(Boolean);
 }
 
 function buildClientBlock(shown: DomainDescriptor, owner: Owner | null): Change {
