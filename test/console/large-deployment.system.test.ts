@@ -326,6 +326,10 @@ function testScreens(): void {
         await page.keyboard.press(key);
         expect(await page.evaluate(IS_FOCUS_VISIBLE), `${key} ${step}`).toBe(true);
       }
+    const scrolled = await page.evaluate('scrollY');
+    await page.keyboard.type('/c1');
+    expect(await page.evaluate('scrollY')).toBe(scrolled);
+    await page.keyboard.press('Escape');
   });
 
   test('every view fits a phone, where three notices leave room for the page', async () => {
