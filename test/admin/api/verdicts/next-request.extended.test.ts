@@ -41,7 +41,9 @@ test.each([
       trials,
       await Promise.all(Array.from({ length: replicas }, start)),
     );
-    expect(failures.slice(0, 2), `${failures.length} trials have a contradiction`).toEqual([]);
+    expect(failures.slice(0, 2), failures.map((text) => text.split('\n')[0]).join('\n')).toEqual(
+      [],
+    );
     expect([...causes]).toEqual(expect.arrayContaining(['allowed', ...CAUSES]));
   },
 );
