@@ -1,8 +1,14 @@
 /** A counter store for previews. It reads the real counters, and reports them as if its charges had been applied. */
 import type { DurationMs } from '../../core/time.ts';
 import { Check } from '../../core/verdict/check.ts';
+import { isOver } from '../../core/verdict/reading.ts';
 import { chargeLevel } from '../../counters/memory/token-bucket.ts';
-import type { ChargeGroup, ChargeListener, CounterStore } from '../../limiter/counter-store.ts';
+import {
+  type ChargeGroup,
+  type ChargeListener,
+  ChargePolicy,
+  type CounterStore,
+} from '../../limiter/counter-store.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import { chargeCheck } from './descriptor-checks.ts';
@@ -55,27 +61,39 @@ export class ReadOnlyStore {
   }
 
   charge(groups: readonly ChargeGroup[], listener: ChargeListener): void {
-    const charges = groups.flatMap((group) =>
-      group.charges.map((charge) =>
-        this.#fill(charge as Check, group).catch(({ message: text }: Error) => {
-          group.failure = { code: 'unavailable', text };
-        }),
-      ),
+    const charged = groups.map((group) =>
+      this.#chargeGroup(group).catch(({ message: text }: Error) => {
+        group.failure = { code: 'unavailable', text };
+      }),
     );
-    void Promise.all(charges).then(() => listener.onComplete(groups));
+    void Promise.all(charged).then(() => listener.onComplete(groups));
   }
 
-  async #fill(charge: Check, { isForcedLocal }: ChargeGroup): Promise<void> {
-    const { limit, hits, isRefund, requiresQuota } = charge;
-    const { id, meter, lengthMs } = limit.window;
+  async #chargeGroup({ charges, policy, isForcedLocal }: ChargeGroup): Promise<void> {
+    const checks = charges as readonly Check[];
     // Each replica has its own count in a `local` domain. Reading a leased limit would lease a share.
-    if (isForcedLocal || limit.isLeased) throw new Error('the count is not shared');
+    if (isForcedLocal || checks.some(({ limit }) => limit.isLeased))
+      throw new Error('the count is not shared');
+    await Promise.all(checks.map((check) => this.#fill(check, true)));
+    if (
+      policy === ChargePolicy.ALL_OR_NOTHING &&
+      checks.some((check) => check.isBinding && isOver(check))
+    )
+      await Promise.all(
+        checks.filter((check) => !isOver(check)).map((check) => this.#fill(check, false)),
+      );
+  }
+
+  async #fill(charge: Check, shouldApply: boolean): Promise<void> {
+    const { limit, isRefund, requiresQuota } = charge;
+    const { id, meter, lengthMs } = limit.window;
+    const hits = shouldApply ? charge.hits : 0;
     const read = await this.#reads.readCounter(charge);
     const refunded = this.#refunds.get(`${id},${charge.key}`) ?? 0;
     if (isRefund) this.#refunds.set(`${id},${charge.key}`, refunded + hits);
     if (meter?.algorithm === 'token_bucket') {
       const level = Math.min(read.resetMs * meter.requests, read.before * lengthMs);
-      chargeLevel(charge, Math.max(0, level - refunded * lengthMs), true);
+      chargeLevel(charge, Math.max(0, level - refunded * lengthMs), shouldApply);
       return;
     }
     charge.before = Math.max(0, read.before - refunded);

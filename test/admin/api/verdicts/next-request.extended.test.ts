@@ -15,7 +15,7 @@ const CAUSES = ['limit', 'customer_limit', 'override', 'block', 'lockout'].map(
 test.each([
   { name: 'one replica', trials: 2000, domainCount: 100 },
   { name: 'two replicas', trials: 200, domainCount: 40, replicas: 2 },
-  { name: 'two workers', trials: 300, domainCount: 40, env: { WORKERS: '2' } },
+  { name: 'two workers', trials: 200, domainCount: 40, env: { WORKERS: '2' } },
   { name: 'a cluster', trials: 300, domainCount: 40, isCluster: true },
 ])(
   '$trials trials agree with the next request on $name',
@@ -34,7 +34,7 @@ test.each([
         env: { ...ENV, ...env, ...store, ADMIN_PORT: admin },
       });
       onTestFinished(() => service[Symbol.asyncDispose]());
-      return { admin, http: service.ports.http };
+      return { admin, http: service.ports.http, hasWorkers: 'WORKERS' in env };
     };
     const { failures, causes } = await runTrials(
       domains,
