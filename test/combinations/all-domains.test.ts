@@ -32,7 +32,7 @@ async function compareOverrides(number: number, draws: number): Promise<void> {
     // A rule for one value also has clients that match no rule, and the API refuses an override of those.
     .filter(({ target }) => !('entries' in target && target.entries?.some(isUnmatched)));
   const clients = routes.flatMap((route) => route.clients);
-  const listLimits = async (pickDomain: () => string): Promise<string[]> => {
+  const listLimits = async (pickDomain: () => string, isMixed = false): Promise<string[]> => {
     const steps: string[] = [];
     await replica.admin('SetOverride', {
       override: { target: { domain: 'shop' }, mode: 'local', ...AUTHOR },
@@ -41,7 +41,12 @@ async function compareOverrides(number: number, draws: number): Promise<void> {
     for (const { target, effect } of overrides) {
       const change = 'limit' in effect ? { limit: String(effect.limit) } : effect;
       const override = { target: { domain: pickDomain(), ...target }, ...change, ...AUTHOR };
-      await replica.admin('SetOverride', { override, lasts: '3600s' });
+      const response = await replica.admin('SetOverride', { override, lasts: '3600s' });
+      // An override of one domain does not replace one of '*' under another name, but warns if that one outranks it.
+      if (isMixed && JSON.stringify(response).includes('takes precedence')) {
+        const repeated = { ...override, target: { ...target, domain: '*' } };
+        await replica.admin('SetOverride', { override: repeated, lasts: '3600s' });
+      }
       const responses = await Promise.all(
         clients.map((entries) => replica.getCounters('shop', entries)),
       );
@@ -53,7 +58,9 @@ async function compareOverrides(number: number, draws: number): Promise<void> {
   };
   const expected = await listLimits(() => 'shop');
   expect(await listLimits(() => '*'), `file ${number}`).toEqual(expected);
-  expect(await listLimits(() => random.pick(['shop', '*'])), `file ${number}`).toEqual(expected);
+  expect(await listLimits(() => random.pick(['shop', '*']), true), `file ${number}`).toEqual(
+    expected,
+  );
 }
 
 testRounds(
