@@ -2,6 +2,7 @@
 import type { DurationMs } from '../../core/time.ts';
 import { Check } from '../../core/verdict/check.ts';
 import { isOver } from '../../core/verdict/reading.ts';
+import { computeHitTtlMs } from '../../counters/memory/sliding-window.ts';
 import { chargeLevel } from '../../counters/memory/token-bucket.ts';
 import {
   type ChargeGroup,
@@ -9,7 +10,7 @@ import {
   ChargePolicy,
   type CounterStore,
 } from '../../limiter/counter-store.ts';
-import { monotonicNow } from '../../runtime/clocks.ts';
+import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { awaitWithin } from '../../runtime/waits.ts';
 import { chargeCheck } from './descriptor-checks.ts';
 
@@ -99,6 +100,8 @@ export class ReadOnlyStore {
     charge.before = Math.max(0, read.before - refunded);
     const added = requiresQuota && charge.before >= limit.capacity ? 1 : hits;
     charge.after = Math.max(0, charge.before + (isRefund ? -hits : added));
-    charge.resetMs = read.resetMs;
+    const isSliding = meter?.algorithm === 'sliding_window';
+    const isAdded = charge.after > charge.before && !isOver(charge);
+    charge.resetMs = isSliding && isAdded ? computeHitTtlMs(limit.window, wallNow()) : read.resetMs;
   }
 }

@@ -112,7 +112,7 @@ test('an import reaches another replica, and its export imports as unchanged', {
     code: 0,
     printed: [
       '2 rows: 1 new, 1 changed, 0 unchanged, 0 removed',
-      'the billing day changes for 1 customer, so Weir starts new counters for them',
+      'the billing day changes for 1 customer, so their usage continues on other counters',
       'kept 1,099 customers not in the file: use --replace to remove them',
     ],
     errors: ["standard input: ignored column 'Seats'"],

@@ -206,21 +206,17 @@ test('an export with unlimited values can be imported again', { tags: 'slow' }, 
   );
 });
 
-test('an upgrade after rejected retries names the command that makes it usable', {
+test('an upgrade after rejected retries is usable at once', {
   tags: 'slow',
 }, async () => {
   const shop = await start(WITH_KEY);
   expect(await countAllowed(shop, 60, 'customer=ann')).toBe(10);
-  const advice = (await shop.change('set shop customer=ann --plan pro')).find((line) =>
-    line.includes('already'),
+  expect(await shop.change('set shop customer=ann --plan pro')).toContain(
+    'monthly: 50 rejected hits no longer count',
   );
-  expect(advice).toMatch(
-    /^monthly: 60 of 30 already used, so requests are rejected for .*The 50 hits above/,
-  );
-  expect(await shop.run(advice?.split('run: weir ')[1] ?? '')).toContain('exit 0');
   expect(await countAllowed(shop, 30, 'customer=ann')).toBe(20);
   expect((await shop.change('set shop customer=ann --limit 15 --dry-run')).join('\n')).toMatch(
-    /^monthly: 40 of 15 already used, so requests are rejected for [^.]+$/m,
+    /customer=ann is still rejected for .* by the limit monthly \(15\/month for this customer\), with 40 used$/m,
   );
 });
 
@@ -236,7 +232,7 @@ test('a region keeps reported usage only if it has the billing day first, and a 
   await region.change(`import shop ${table('early')}`);
   await region.send(30, 'customer=early', 'customer=late');
   expect((await region.change(`import shop ${table('late')}`)).join()).toContain(
-    'starts new counters',
+    'continues on other counters',
   );
   expect(await countAllowed(region, 30, 'customer=early')).toBe(0);
   expect(await countAllowed(region, 30, 'customer=late')).toBe(30);

@@ -68,7 +68,9 @@ test('applies an import at all replicas, including later ones and during a Redis
   expect(await runWithStanding('clear', 'customer=acme', ...REASON)).toEqual([
     0,
     'customer=acme: the limits file applies again',
-    'customer: 1/day instead of 3/day',
+    'customer: 2/day instead of 6/day',
+    'customer: the record alone gives 1/day instead of 3/day',
+    expect.stringMatching(/^warning: customer=acme is still rejected .*2\/day by an override/),
   ]);
   expect(await runWithStanding('set', 'customer=new', '--limit', '7', ...REASON)).toEqual([
     0,

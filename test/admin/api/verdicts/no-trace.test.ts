@@ -22,7 +22,7 @@ const DESCRIPTORS = Object.keys(LIMITS).flatMap((key) =>
 );
 /** The samples that decisions change. Reads do count as store calls. */
 const DECISION_SAMPLE =
-  /^(ratelimit_service_(rate_limit|total|config)|weir_(answers|limit|lockout|override|reject|near|forced)).*/gm;
+  /^(ratelimit_service_(rate_limit|total|config)|weir_(answers|rule|degraded|lockout|override|reject|near|forced)).*/gm;
 
 function listQuestions(descriptor: string): [method: string, request: object][] {
   const [target, dryRun] = [toTarget(descriptor), { ...AUTHOR, validateOnly: true }];
@@ -68,7 +68,7 @@ test.each(['Redis', 'memory'])(
     for (const mode of ['', 'closed']) {
       if (mode !== '') await shop.change(`override set shop --mode ${mode}`);
       const before = await observe();
-      expect(before.samples?.join()).toMatch(/total_hits.*weir_limit.*lockout/);
+      expect(before.samples?.join()).toMatch(/total_hits.*weir_rule.*lockout/);
       for (const descriptor of DESCRIPTORS) {
         const upgrade = {
           domain: 'shop',
