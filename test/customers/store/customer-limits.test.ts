@@ -75,7 +75,8 @@ test('applies an import at all replicas, including later ones and during a Redis
   expect(await runWithStanding('set', 'customer=new', '--limit', '7', ...REASON)).toEqual([
     0,
     'customer=new: 7, until it is cleared',
-    'customer: 7/day instead of 1/day',
+    'customer: 14/day instead of 2/day',
+    'customer: the record alone gives 7/day instead of 1/day',
   ]);
   expect(await runWithStanding('clear', 'customer=acme', ...REASON)).toEqual([
     1,

@@ -20,9 +20,11 @@ const TRAFFIC = { new: 0, full: 5, over: 8 };
 const DESCRIPTORS = Object.keys(LIMITS).flatMap((key) =>
   Object.keys(TRAFFIC).map((value) => `${key}=${value}`),
 );
+/** Heartbeats and other bookkeeping, but not the overrides, the records or the history. */
+const BACKGROUND_KEY = /^weir:(?!overrides($|:standing))/;
 /** The samples that decisions change. Reads do count as store calls. */
 const DECISION_SAMPLE =
-  /^(ratelimit_service_(rate_limit|total|config)|weir_(answers|rule|degraded|lockout|override|reject|near|forced)).*/gm;
+  /^(ratelimit_service_(rate_limit|total|config)|weir_(answers|degraded|limit_|rule_(hits|rejections|blocks|allowed|deliberate))).*/gm;
 
 function listQuestions(descriptor: string): [method: string, request: object][] {
   const [target, dryRun] = [toTarget(descriptor), { ...AUTHOR, validateOnly: true }];
@@ -51,7 +53,7 @@ test.each(['Redis', 'memory'])(
         await shop.allowed(`${key}=${value}`, times);
     const observe = async () => {
       const keys = ((await redis?.keys('*')) ?? [])
-        .filter((key) => !/^weir:(replica|live|traffic|usage)/.test(key))
+        .filter((key) => !BACKGROUND_KEY.test(key))
         .sort();
       const rejections = DESCRIPTORS.map((descriptor) =>
         shop.console('ListRejections', { domain: 'shop', descriptor }),
