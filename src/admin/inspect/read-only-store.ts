@@ -15,7 +15,7 @@ import { awaitWithin } from '../../runtime/waits.ts';
 import { chargeCheck } from './descriptor-checks.ts';
 
 /** All reads of one query share this time, so that a Redis outage does not hold up a change. */
-const READS_MS_MAX: DurationMs = 2000;
+export const READS_MS_MAX: DurationMs = 2000;
 
 /** The reads of one query. Each counter is read once, so all states are decided on the same counts. */
 export class Reads {

@@ -94,6 +94,7 @@ test('applies an import at all replicas, including later ones and during a Redis
   ]);
   expect(await load('--replace')).toEqual([
     0,
+    expect.stringContaining('two=1 is still rejected'),
     '1 limit: 0 new, 0 changed, 1 unchanged, 3 removed',
     '  customer=new: 7 → no record',
     '  customer=x,path=/a: 4 → no record',
