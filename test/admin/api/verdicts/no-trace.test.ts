@@ -21,7 +21,7 @@ const DESCRIPTORS = Object.keys(LIMITS).flatMap((key) =>
   Object.keys(TRAFFIC).map((value) => `${key}=${value}`),
 );
 /** Heartbeats and other bookkeeping, but not the overrides, the records or the history. */
-const BACKGROUND_KEY = /^weir:(?!overrides($|:standing))/;
+const BACKGROUND_KEY = /(^|:)weir:(?!overrides($|:standing))/;
 /** The samples that decisions change. Reads do count as store calls. */
 const DECISION_SAMPLE =
   /^(ratelimit_service_(rate_limit|total|config)|weir_(answers|degraded|limit_|rule_(hits|rejections|blocks|allowed|deliberate))).*/gm;
