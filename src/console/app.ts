@@ -3,12 +3,20 @@ import { Code, ConnectError } from '@connectrpc/connect';
 import { h, type JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { GetCallerResponse } from '../gen/weir/admin/v1/admin_pb.ts';
-import { adminApi, describeError, hasToken, storeToken, UNAUTHENTICATED_EVENT } from './api.ts';
+import {
+  adminApi,
+  describeError,
+  hasToken,
+  signOutOtherTabs,
+  storeToken,
+  UNAUTHENTICATED_EVENT,
+  watchSignOut,
+} from './api.ts';
 import { renderIcon } from './components/icons.ts';
 import { el } from './element.ts';
 import { groupDigits } from './format.ts';
 import { SLOW_REFRESH_MS } from './polling.ts';
-import { type Session, SessionContext } from './session.ts';
+import { type ChangeResult, type Session, SessionContext } from './session.ts';
 import { Shell } from './shell.ts';
 import { ConnectionFailure, SignIn } from './views/sign-in.ts';
 
@@ -46,9 +54,11 @@ export function App(): JSX.Element | null {
           current.kind === 'signed-out' ? current : { kind: 'signed-out', problem: null },
         );
     };
-    window.addEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated);
+    const listening = new AbortController();
+    window.addEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated, listening);
+    watchSignOut(() => signOut(null), listening.signal);
     void connect();
-    return () => window.removeEventListener(UNAUTHENTICATED_EVENT, onUnauthenticated);
+    return () => listening.abort();
   }, []);
   // Domains and permissions can change while the console is open.
   useEffect(() => {
@@ -58,19 +68,19 @@ export function App(): JSX.Element | null {
   }, [access.kind]);
   const signIn = (token: string): void => {
     storeToken(token);
+    // The form then sees a second refusal as a change.
+    setAccess({ kind: 'signed-out', problem: null });
     void connect();
   };
   if (access.kind === 'connecting') return null;
   if (access.kind === 'signed-out') return h(SignIn, { problem: access.problem, signIn });
   if (access.kind === 'failed')
     return h(ConnectionFailure, { problem: access.problem, retry: () => void connect() });
-  return h(SignedIn, { caller: access.caller, signOut: () => signOut(null) });
-}
-
-interface Toast {
-  readonly title: string;
-  readonly effects: readonly string[];
-  readonly icon: 'check' | 'alert';
+  const signOutEverywhere = (): void => {
+    signOutOtherTabs();
+    signOut(null);
+  };
+  return h(SignedIn, { caller: access.caller, signOut: signOutEverywhere });
 }
 
 function SignedIn({
@@ -83,8 +93,10 @@ function SignedIn({
   const [isPollingPaused, setPollingPaused] = useState(false);
   const [revision, setRevision] = useState(0);
   const [dialog, showDialog] = useState<JSX.Element | null>(null);
-  const [toast, setToast] = useState<Toast | null>(null);
+  const [toast, setToast] = useState<ChangeResult | null>(null);
   useEffect(() => {
+    // A result with a button stays until the operator uses or dismisses it.
+    if (toast?.action) return undefined;
     const timer = window.setTimeout(() => setToast(null), TOAST_DURATION_MS);
     return () => clearTimeout(timer);
   }, [toast]);
@@ -94,28 +106,32 @@ function SignedIn({
     isPollingPaused,
     revision,
     showDialog,
-    showChangeResult: (title, effects, icon) => {
-      setToast({ title, effects, icon: icon ?? 'check' });
+    showChangeResult: (result) => {
+      setToast(result);
       setRevision((current) => current + 1);
     },
   };
   return h(
     SessionContext.Provider,
     { value: session },
-    h(Shell, { signOut, togglePause: () => setPollingPaused(!isPollingPaused) }),
-    dialog,
+    h(Shell, { signOut, togglePause: () => setPollingPaused(!isPollingPaused), dialog }),
     el('div.toasts', { role: 'status' }, toast && renderToast(toast, () => setToast(null))),
   );
 }
 
-function renderToast({ title, effects, icon }: Toast, dismiss: () => void): JSX.Element {
+function renderToast(
+  { title, lines, isWarning, action }: ChangeResult,
+  dismiss: () => void,
+): JSX.Element {
+  const icon = isWarning === true ? 'alert' : 'check';
   return el(
     `div.toast.${icon}`,
     renderIcon(icon),
     el(
       'div',
       el('strong', title),
-      effects.map((text) => el('p', groupDigits(text))),
+      lines.map((text) => el('p', groupDigits(text))),
+      action,
     ),
     el(
       'button.icon-button',

@@ -162,7 +162,7 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await option('tenant=hooli,meter=tokens').waitFor();
       await page.keyboard.press('Enter');
       await page.getByRole('heading', { name: 'tenant=hooli', exact: true }).waitFor();
-      await see('tokens allows 1/year, and the quota is exhausted');
+      await see(/is rejected for .* by the limit tokens \(1\/year\)/);
       expect(await page.getByText('No counters').count()).toBe(0);
       await weir('customer set meters tenant=hooli --limit tokens=4 --reason test');
       await page.goto(`http://${server}/#/customers?domain=meters`);
@@ -196,9 +196,9 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await weir('override set plans team=red --limit 0 --reason test');
       await visit('Overrides');
       await click('Clear', row('team=red'));
-      await confirm('Unblock', 'team=red');
+      await confirm('Unblock anyway', 'still blocks this client');
       await see('Saved with a warning');
-      await see(/still blocked: to see why, run weir customer get plans team=red$/);
+      await see('The record of team=red still blocks this client: choose Unblock.');
       await click('Dismiss');
       expect(await first.check('plans', { team: 'red' })).toBe(429);
       await weir('customer unblock plans team=red --reason test');
@@ -225,7 +225,7 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await click('Dismiss');
       await search('192.0.2.7');
       await option('Locked out').click();
-      await see('is locked out until');
+      await see('is locked out for');
       await click('Lift lockout');
       await confirm('Lift lockout', 'is reset');
       expect(await request('/login', '192.0.2.7')).toBe(200);
@@ -261,7 +261,15 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await page.getByLabel('Filter customers').fill('IMG');
       await see(EVIL_SHOWN);
       await audit();
-      const [download] = await Promise.all([page.waitForEvent('download'), click('Export CSV')]);
+      const save = async () => {
+        const [download] = await Promise.all([page.waitForEvent('download'), click('Export CSV')]);
+        return readFileSync(await download.path(), 'utf8');
+      };
+      expect((await save()).trimEnd().split('\n')).toHaveLength(2);
+      await page.getByLabel('Filter customers').fill('');
+      await client.set(template.replace('acme', 'late'), '1');
+      const saved = await save();
+      expect(saved).toContain('customer=late');
       const command = (await page.locator('pre').textContent())?.split(' ').slice(1) ?? [];
       let expected = '';
       const write = (text: string) => Promise.resolve(void (expected += text));
@@ -270,12 +278,12 @@ describeWithChromium('support in the console', (chromiumPath) =>
         output: { write, print: () => {}, printError: () => {} },
       });
       expect(expected).toMatch(/,'=1\+1\n/);
-      expect(readFileSync(await download.path(), 'utf8')).toBe(expected);
+      expect(saved).toBe(expected);
 
       let pages = 0;
       await page.route('**/ListUsage', (route) => (++pages > 1 ? route.abort() : route.continue()));
       await click('Refresh');
-      await see('Cannot load this data');
+      await see('This data is out of date');
       expect(await page.getByRole('button', { name: 'Export CSV' }).isDisabled()).toBe(true);
       await visit('Overview');
       await see('2 of 2');

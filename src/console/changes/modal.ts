@@ -1,8 +1,9 @@
 /** The parts that the change dialog and the import dialog share. */
 import type { JSX } from 'preact';
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { renderCode } from '../components/layout.ts';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { renderCode, renderNote } from '../components/layout.ts';
 import { type Content, el } from '../element.ts';
+import { RedisOutageContext } from '../fleet.ts';
 import { useSession } from '../session.ts';
 
 const AUTHOR_STORAGE_KEY = 'weir-by';
@@ -18,12 +19,15 @@ interface ModalProps {
   /** While a change is in flight, the dialog stays open so that the operator sees the outcome. */
   readonly isApplying: boolean;
   readonly submit: () => void;
+  /** Shows a button that returns to the dialog's previous step. */
+  readonly goBack?: (() => void) | null;
 }
 
 export function Modal(props: ModalProps): JSX.Element {
   const { title, subject, content, command, submitLabel, isDangerous, canSubmit, isApplying } =
     props;
   const { caller, showDialog } = useSession();
+  const isRedisUnavailable = useContext(RedisOutageContext);
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const element = dialog.current;
@@ -57,10 +61,14 @@ export function Modal(props: ModalProps): JSX.Element {
         el('h2', { id: 'dialog-title' }, title),
         el('p.muted', el('span.name', subject), ` on ${caller.fleet || location.host}`),
       ),
+      isRedisUnavailable &&
+        renderNote('bad', 'Redis is unavailable, so Weir cannot store a change now.'),
       content,
       el('div.field', el('h3', 'Equivalent command'), renderCode([command])),
       el(
         'div.actions.end',
+        props.goBack &&
+          el('button', { type: 'button', disabled: isApplying, onClick: props.goBack }, 'Back'),
         el(
           'button',
           { type: 'button', disabled: isApplying, onClick: () => showDialog(null) },
@@ -70,7 +78,8 @@ export function Modal(props: ModalProps): JSX.Element {
           `button.${isDangerous ? 'danger' : 'primary'}`,
           {
             type: 'submit',
-            disabled: !canSubmit || isApplying,
+            // Unlike `disabled`, this keeps the focus if the change is refused.
+            'aria-disabled': !canSubmit || isApplying,
             onClick: ignoreRepeatedClick,
             onKeyDown: ignoreRepeatedKey,
           },
@@ -103,7 +112,7 @@ export function useAuthorship(isLocked: boolean): { by: string; reason: string; 
     setAuthor(name);
     localStorage.setItem(AUTHOR_STORAGE_KEY, name);
   };
-  const shared = { type: 'text', required: true, disabled: isLocked } as const;
+  const shared = { type: 'text', required: true, readOnly: isLocked } as const;
   const fields = [
     renderField(
       'reason',

@@ -2,17 +2,20 @@
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import { createInvalidError } from '../../core/operation-error.ts';
 import { formatTarget } from '../../core/rules/limit-name.ts';
+import { BLOCK_NAME } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { adminApi } from '../api.ts';
 import { formatDateTime, formatEffect, groupDigits, isBlockingOverride } from '../format.ts';
+import { stripPort } from '../search/query.ts';
 import {
-  addWarnings,
   type Change,
   type ChangeMetadata,
-  type Effect,
   type Field,
+  type Outcome,
+  toOutcome,
+  type Values,
 } from './change.ts';
 
 export interface ChangeTarget {
@@ -21,12 +24,15 @@ export interface ChangeTarget {
   readonly entries: { key: string; value: string }[];
 }
 
-export interface LimitChoice {
-  readonly rule: string;
+export interface LimitChoice extends ChangeTarget {
   readonly name: string;
+  /** The limit that is enforced now. */
   readonly allows: string;
+  /** The prefilled new limit. */
+  readonly suggested: string;
 }
 
+const DURATION_MS_MAX = 86_400_000;
 const CLEARED_LISTED_MAX = 5;
 const DURATION: Field = {
   name: 'duration',
@@ -37,49 +43,46 @@ const DURATION: Field = {
 };
 
 /** `limits` must not be empty. The first one is preselected. */
-export function buildLimitOverride(
-  base: Omit<ChangeTarget, 'rule'>,
-  limits: readonly LimitChoice[],
-): Change {
-  const doubleLimit = (rule: string): string =>
-    (limits.find((limit) => limit.rule === rule)?.allows ?? '').replace(
-      /^(\d+)(?: at once)?/,
-      (_text, digits: string) => String(2 * Number(digits)),
-    );
-  const firstRule = limits[0]?.rule ?? '';
-  const ruleField: Field = {
-    name: 'rule',
+export function buildLimitOverride(subject: string, limits: readonly LimitChoice[]): Change {
+  const findLimit = (index = '0'): LimitChoice => limits[Number(index)] as LimitChoice;
+  const limitField: Field = {
+    name: 'limit',
     label: 'Limit',
-    initial: firstRule,
-    choices: limits.map(({ rule, name, allows }) => [rule, `${name} (${groupDigits(allows)})`]),
-    derive: (rule) => ({ amount: doubleLimit(rule) }),
+    initial: '0',
+    choices: limits.map(({ name, allows }, index) => [
+      String(index),
+      `${name} (${groupDigits(allows)})`,
+    ]),
+    derive: (index) => ({ amount: findLimit(index).suggested }),
   };
   const amountField = {
     name: 'amount',
     label: 'New limit',
-    initial: doubleLimit(firstRule),
-    hint: 'A number, or a factor such as 2x.',
+    initial: findLimit().suggested,
+    hint: 'A number, or a factor such as 2x. A factor multiplies the limit without overrides.',
   };
   return {
     title: 'Override limit',
-    subject: formatTarget(base),
+    subject,
     successTitle: 'Override set',
-    fields: [ruleField, amountField, DURATION],
-    toCommand: ({ rule = '', amount = '', duration = '' }) => {
-      const effect = parseAmount(amount);
-      const prefix = base.entries.length > 0 ? `${rule}=` : '';
+    fields: [limitField, amountField, DURATION],
+    toCommand: ({ limit, amount = '', duration = '' }) => {
+      const [target, effect] = [findLimit(limit), parseAmount(amount)];
+      const prefix = target.entries.length > 0 && target.rule !== '' ? `${target.rule}=` : '';
       return [
         'override',
         'set',
-        ...toArguments({ ...base, rule }),
+        ...toArguments(target),
         `--${effect.case}`,
         `${prefix}${effect.value}`,
         '--for',
         duration,
       ];
     },
-    send: ({ rule = '', amount = '', duration = '' }, metadata) =>
-      setOverride({ ...base, rule }, parseAmount(amount), duration, metadata),
+    send: ({ limit, amount = '', duration = '' }, metadata) => {
+      const { domain, rule, entries } = findLimit(limit);
+      return setOverride({ domain, rule, entries }, parseAmount(amount), duration, metadata);
+    },
   };
 }
 
@@ -91,6 +94,7 @@ export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
     subject: formatTarget(target),
     successTitle: 'Client blocked',
     isDangerous: true,
+    isBlock: true,
     fields: [DURATION],
     toCommand: ({ duration = '' }) => [
       'override',
@@ -103,6 +107,37 @@ export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
     ],
     send: ({ duration = '' }, metadata) =>
       setOverride(target, { case: 'limit', value: '0' }, duration, metadata),
+  };
+}
+
+function toValueBlock({ domain = '', value = '' }: Values): Change {
+  return buildTemporaryBlock({ domain, entries: [{ key: '*', value: stripPort(value) }] });
+}
+
+/** Blocks an ID, an address or a network under every key. The first of `domains` is preselected. */
+export function buildValueBlock(domains: readonly string[], initialValue: string): Change {
+  return {
+    ...toValueBlock({}),
+    title: 'Block under every key',
+    subject: 'Every request that has this value',
+    successTitle: 'Value blocked',
+    fields: [
+      {
+        name: 'domain',
+        label: 'Domain',
+        initial: domains[0] ?? '',
+        choices: domains.map((domain) => [domain, domain === '*' ? 'Every domain' : domain]),
+      },
+      {
+        name: 'value',
+        label: 'Value',
+        initial: initialValue,
+        hint: 'An ID, an IP address or a network. Any other client that sends this value under some key is blocked too.',
+      },
+      { ...DURATION, initial: '24h' },
+    ],
+    toCommand: (values) => toValueBlock(values).toCommand(values),
+    send: (values, metadata) => toValueBlock(values).send(values, metadata),
   };
 }
 
@@ -147,13 +182,16 @@ export function buildModeOverride(domains: readonly string[], initialDomain: str
 }
 
 export function buildClear(override: Override): Change {
-  const { domain = '', rule = '', entries = [] } = override.target ?? {};
+  const { domain = '', rule: named = '', entries = [] } = override.target ?? {};
+  const isBlock = isBlockingOverride(override);
+  // Without a rule, the descriptor's raises would be cleared too.
+  const rule = isBlock ? BLOCK_NAME : named;
   const target = { domain, rule, entries };
   const limitArguments = entries.length > 0 && rule !== '' ? ['--limit', rule] : [];
   return {
-    title: isBlockingOverride(override) ? 'Unblock' : 'Clear override',
+    title: isBlock ? 'Unblock' : 'Clear override',
     subject: formatTarget({ ...target, rule: override.displayName }),
-    successTitle: 'Override cleared',
+    successTitle: isBlock ? 'Block lifted' : 'Override cleared',
     fields: [],
     toCommand: () => ['override', 'clear', ...toArguments(target), ...limitArguments],
     send: (_values, metadata) => clearOverrides(target, false, metadata),
@@ -206,37 +244,39 @@ async function setOverride(
   effect: Override['effect'],
   duration: string,
   { by, reason, validateOnly }: ChangeMetadata,
-): Promise<Effect[]> {
+): Promise<Outcome> {
   const durationMs = parseGoDuration(duration);
-  if (durationMs === null || durationMs <= 0)
+  if (durationMs === null || durationMs <= 0 || durationMs > DURATION_MS_MAX)
     throw createInvalidError(
       `Invalid duration '${duration}': expected a duration such as 30m or 2h, up to 24h.`,
     );
   const lasts = durationFromMs(Math.round(durationMs));
-  const { effects, until, warnings } = await adminApi.setOverride({
+  const response = await adminApi.setOverride({
     override: { target, effect, by, reason },
     lasts,
     validateOnly,
   });
+  const { effects, until } = response;
   const expiry = until === undefined ? [] : [`expires on ${formatDateTime(until)}`];
-  return addWarnings([...effects, ...expiry], warnings);
+  return toOutcome(target.domain, [...effects, ...expiry], response);
 }
 
 async function clearOverrides(
   target: ChangeTarget,
   all: boolean,
   metadata: ChangeMetadata,
-): Promise<Effect[]> {
-  const { cleared, clearedTotal, warnings } = await adminApi.clearOverrides({
+): Promise<Outcome> {
+  const response = await adminApi.clearOverrides({
     target,
     all,
     maxListed: CLEARED_LISTED_MAX,
     ...metadata,
   });
+  const { cleared, clearedTotal } = response;
   const texts = cleared.map(
     (override) =>
       `${formatTarget({ ...(override.target ?? target), rule: override.displayName })}: removes “${formatEffect(override)}”`,
   );
   if (clearedTotal > texts.length) texts.push(`and ${clearedTotal - texts.length} more`);
-  return addWarnings(texts, warnings);
+  return toOutcome(target.domain, texts, response);
 }

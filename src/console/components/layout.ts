@@ -2,14 +2,15 @@
 
 import { type Timestamp, timestampDate } from '@bufbuild/protobuf/wkt';
 import { h, type JSX } from 'preact';
+import { findAnyKeyValue, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { shortenNames } from '../../core/short-names.ts';
 import { describeError } from '../api.ts';
 import { type Content, el } from '../element.ts';
 import type { Fleet } from '../fleet.ts';
-import { formatDateTime, formatDistance, formatNumber } from '../format.ts';
-import type { Paged, Polled } from '../polling.ts';
+import { formatAge, formatDateTime, formatNumber, formatTimeLeft } from '../format.ts';
+import type { Polled } from '../polling.ts';
 import { formatLink, type Params, replaceRoute, type ViewName } from '../route.ts';
-import { useCustomerDescriptor } from '../session.ts';
+import { useCustomerDescriptor, useSession } from '../session.ts';
 
 export interface ViewProps {
   readonly params: Params;
@@ -71,16 +72,6 @@ export function renderLoading(): JSX.Element {
   return el('div.empty.loading', 'Loading…');
 }
 
-export function renderPager({ pageNumber, showPrevious, showNext }: Paged<unknown>): Content {
-  if (showPrevious === null && showNext === null) return null;
-  return el(
-    'div.pager',
-    el('span.muted', `Page ${pageNumber}`),
-    renderPagerButton('Previous', showPrevious),
-    renderPagerButton('Next', showNext),
-  );
-}
-
 /** `fraction` can exceed 1, because counters may include rejected hits. The bar is then full. */
 export function renderMeter(fraction: number): JSX.Element {
   const tone = fraction >= 1 ? 'bad' : fraction >= NEAR_LIMIT_RATIO ? 'warning' : 'accent';
@@ -97,20 +88,56 @@ function renderBar(fraction: number, tone: string): JSX.Element {
   return el(
     'span.meter',
     el('span.track', bar),
-    el('span', `${formatNumber(Math.floor(100 * fraction))}%`),
+    // The addend undoes rounding errors: 100 × (23 / 20) is just below 115.
+    el('span', `${formatNumber(Math.floor(100 * fraction + 1e-9))}%`),
   );
 }
 
-/** Shows a relative time. The `%` in `pattern` is replaced with the time from now, as in `in %` or `% ago`. */
+/** Shows how long ago a time was. The `%` in `pattern` is replaced with the duration, as in `% ago`. */
 export function renderTime(time: Timestamp | undefined, pattern: string): Content {
+  return time === undefined ? '–' : renderInstant(time, pattern.replace('%', formatAge(time)));
+}
+
+/** Like `renderTime`, for a time in the future. Shows `ended` once the time has passed. */
+export function renderDeadline(
+  time: Timestamp | undefined,
+  pattern: string,
+  ended: string,
+): Content {
   if (time === undefined) return '–';
-  const props = { dateTime: timestampDate(time).toISOString(), title: formatDateTime(time) };
-  return el('time', props, pattern.replace('%', formatDistance(time)));
+  const left = formatTimeLeft(time);
+  return renderInstant(time, left === null ? ended : pattern.replace('%', left));
+}
+
+function renderInstant(time: Timestamp, text: string): JSX.Element {
+  return el(
+    'time',
+    { dateTime: timestampDate(time).toISOString(), title: formatDateTime(time) },
+    text,
+  );
 }
 
 export function renderClientLink(domain: string, descriptor: string): JSX.Element {
   const href = formatLink('customer', { domain, descriptor });
   return el('a.name', { href }, renderDescriptorText(descriptor));
+}
+
+/** Links the target of a history entry, which may not be one client in an existing domain. */
+export function renderTargetLink(domain: string, descriptor: string): JSX.Element {
+  return h(TargetLink, { domain, descriptor });
+}
+
+function TargetLink({ domain, descriptor }: Record<'domain' | 'descriptor', string>): JSX.Element {
+  const isKnown = useSession().caller.domains.includes(domain);
+  if (isKnown && !isAnyKey(descriptor)) return renderClientLink(domain, descriptor);
+  const text = renderDescriptorText(descriptor);
+  if (!isKnown && domain !== '*') return el('span.name', text);
+  return el('a.name', { href: formatLink('overrides', { domain: isKnown ? domain : '' }) }, text);
+}
+
+/** Whether the descriptor is `*=VALUE`, which no request has. */
+export function isAnyKey(descriptor: string): boolean {
+  return findAnyKeyValue(parseDescriptor(descriptor)?.entries) !== null;
 }
 
 /** Like `renderClientLink`, but one meter of a customer leads to the whole customer. */
@@ -137,8 +164,13 @@ export function renderStrong(text: string): JSX.Element {
   return el(LONG_WORD.test(text) ? 'strong.name' : 'strong', text);
 }
 
+/** Like `renderStrong`, for plain text. */
+export function renderUnbroken(text: string): JSX.Element {
+  return el(LONG_WORD.test(text) ? 'span.name' : 'span.amount', text);
+}
+
 /** Lets a narrow column break the line after a key or an entry instead of inside a value. */
-function renderDescriptorText(descriptor: string): Content {
+export function renderDescriptorText(descriptor: string): Content {
   return shortenNames(descriptor)
     .split(/(?<=[=,])/)
     .map((part, index) => [index > 0 && el('wbr'), part]);
@@ -226,13 +258,5 @@ export function renderUnknownDomain(
   return renderEmpty(
     `The domain '${domain}' does not exist`,
     'No active limits file defines it. Choose another domain.',
-  );
-}
-
-function renderPagerButton(title: string, show: (() => void) | null) {
-  return el(
-    'button.small',
-    { type: 'button', disabled: show === null, onClick: () => show?.() },
-    title,
   );
 }

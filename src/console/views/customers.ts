@@ -5,7 +5,7 @@ import { getLimitName } from '../../core/rules/limit-name.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { Customer, GetCustomerSummaryResponse } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi, describeError } from '../api.ts';
-import { downloadCustomers } from '../changes/customer-file.ts';
+import { type CustomerFilter, downloadCustomers } from '../changes/customer-file.ts';
 import { ImportDialog } from '../changes/import-dialog.ts';
 import {
   type Choices,
@@ -18,12 +18,13 @@ import {
   renderMeter,
   renderNoDomains,
   renderNote,
-  renderPager,
   renderPolled,
   renderSelect,
   renderStat,
+  renderUnbroken,
   type ViewProps,
 } from '../components/layout.ts';
+import { renderPager, renderRefresh } from '../components/list-controls.ts';
 import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { formatNumber, formatRecord, groupDigits } from '../format.ts';
@@ -56,14 +57,16 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
   const { caller, canChange, showDialog } = useSession();
   const { only = '' } = params;
   const search = useDebounced(params.search?.trim() ?? '');
-  const summary = usePoll(
+  const polledSummary = usePoll(
     (signal) => customerApi.getCustomerSummary({ domain }, { signal }),
     [domain],
     SUMMARY_REFRESH_MS,
-  ).data;
+  );
+  const summary = polledSummary.data;
+  const filter = { domain, search, ...toFilter(only) };
   const pages = usePages(
     async (pageToken, signal) => {
-      const request = { domain, search, pageToken, pageSize: PAGE_SIZE, ...toFilter(only) };
+      const request = { ...filter, pageToken, pageSize: PAGE_SIZE };
       const { customers, ...page } = await customerApi.listCustomers(
         { ...request, sorted: true, withUsage: true },
         { signal },
@@ -78,19 +81,14 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
     [domain, search, only],
     null,
   );
-  const download = useDownload(domain);
+  const refresh = (): void => {
+    pages.refresh();
+    polledSummary.refresh();
+  };
+  const download = useDownload({ ...filter, search: params.search?.trim() ?? '' });
   const update = (changed: Params): void =>
     replaceRoute('customers', { ...params, domain, ...changed });
-  const empty =
-    search === '' && only === ''
-      ? renderEmpty(
-          'No customer records',
-          'Import a CSV file, or search for a client above and change its plan.',
-        )
-      : renderEmpty(
-          'No matching records',
-          'To find a client that has no record, use the search at the top.',
-        );
+  const empty = renderNoRecords(search !== '' || only !== '');
   return el(
     'div.stack',
     renderHeading(
@@ -98,7 +96,7 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
       SUBTITLE,
       el(
         'button',
-        { type: 'button', disabled: download.rows !== null, onClick: download.start },
+        { type: 'button', 'aria-disabled': download.rows !== null, onClick: download.start },
         download.rows === null ? 'Export CSV' : `Exported ${formatNumber(download.rows)}…`,
       ),
       canChange &&
@@ -119,6 +117,7 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
         ),
         renderFilter('Filter customers', params.search ?? '', (text) => update({ search: text })),
         renderSelect('Show', only, listFilters(summary), (selected) => update({ only: selected })),
+        renderRefresh({ ...pages, refresh }),
       ),
       renderPolled(pages, ({ items }) => renderCustomers(items, empty)),
       renderPager(pages),
@@ -126,7 +125,19 @@ function CustomerList({ domain, params }: { domain: string; params: Params }): J
   );
 }
 
-function useDownload(domain: string): {
+function renderNoRecords(isFiltered: boolean): JSX.Element {
+  return isFiltered
+    ? renderEmpty(
+        'No matching records',
+        'To find a client that has no record, use the search at the top.',
+      )
+    : renderEmpty(
+        'No customer records',
+        'Import a CSV file, or search for a client above and change its plan.',
+      );
+}
+
+function useDownload(filter: CustomerFilter): {
   rows: number | null;
   failure: string | null;
   start: () => void;
@@ -140,22 +151,23 @@ function useDownload(domain: string): {
     setRows(0);
     setFailure(null);
     try {
-      const count = await downloadCustomers(domain, {
+      const count = await downloadCustomers(filter, {
         signal: unmountController.signal,
         report: setRows,
       });
-      showChangeResult(`Exported ${formatCount(count, 'customer')}`, []);
+      showChangeResult({ title: `Exported ${formatCount(count, 'customer')}`, lines: [] });
     } catch (error) {
       setFailure(describeError(error));
     }
     setRows(null);
   };
-  return { rows, failure, start: () => void download() };
+  return { rows, failure, start: () => void (rows === null && download()) };
 }
 
-function toFilter(only: string): { plan?: string; blocked?: boolean; orphaned?: boolean } {
+function toFilter(only: string): Omit<CustomerFilter, 'domain' | 'search'> {
   if (only.startsWith(PLAN_FILTER_PREFIX)) return { plan: only.slice(PLAN_FILTER_PREFIX.length) };
-  return only === 'blocked' ? { blocked: true } : { orphaned: only === 'orphaned' };
+  if (only === 'blocked') return { blocked: true };
+  return only === 'orphaned' ? { orphaned: true } : {};
 }
 
 function listFilters(summary: GetCustomerSummaryResponse | undefined): Choices {
@@ -187,16 +199,17 @@ function renderSummary(summary: GetCustomerSummaryResponse | undefined): JSX.Ele
   );
 }
 
-/** Shows the plan that applies now. */
-export function renderPlan({ plan, datedValues }: Customer, none: string): Content {
-  const dated = datedValues.find(({ value, active }) => active && value.case === 'plan')?.value;
-  const current = dated?.case === 'plan' ? dated.value : plan;
-  const badge = current === '' ? none : renderBadge(current, 'accent');
-  return current === plan ? badge : [badge, ` then ${plan || 'no plan'}`];
+/** Shows the plan that applies now, and the one that follows. */
+export function renderPlan({ currentPlan, nextPlan }: Customer, none: string): Content {
+  const badge = currentPlan === '' ? none : renderBadge(currentPlan, 'accent');
+  return nextPlan === undefined ? badge : [badge, ' then ', renderUnbroken(nextPlan || 'no plan')];
 }
 
-export function formatOwnLimits({ limits }: Customer): string {
-  return limits.map(({ name, amount }) => `${name} ${groupDigits(amount)}`.trim()).join(' · ');
+export function renderOwnLimits({ limits }: Customer, none: string): Content {
+  if (limits.length === 0) return none;
+  return limits.map(({ name, amount }) =>
+    el('div', renderUnbroken(name), ' ', el('span.amount', formatRecord(amount))),
+  );
 }
 
 function renderUsage(counter: Counter | undefined): Content {
@@ -229,7 +242,6 @@ function renderCustomers(
       },
       {
         title: 'Plan',
-        kind: 'short',
         render: (customer) => [
           renderPlan(customer, '–'),
           customer.datedValues.map(({ summary }) => el('small.secondary', formatRecord(summary))),
@@ -239,7 +251,7 @@ function renderCustomers(
       {
         title: 'Own limits',
         kind: 'secondary',
-        render: (customer) => formatOwnLimits(customer) || '–',
+        render: (customer) => renderOwnLimits(customer, '–'),
       },
       {
         title: 'Billing day',

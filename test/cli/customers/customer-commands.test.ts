@@ -112,7 +112,7 @@ test('an import reaches another replica, and its export imports as unchanged', {
     code: 0,
     printed: [
       '2 rows: 1 new, 1 changed, 0 unchanged, 0 removed',
-      'the billing day changes for 1 customer, so Weir starts new counters for them',
+      'the billing day changes for 1 customer, so their usage continues on other counters',
       'kept 1,099 customers not in the file: use --replace to remove them',
     ],
     errors: ["standard input: ignored column 'Seats'"],
@@ -153,7 +153,7 @@ test('an import that fails or is interrupted changes nothing, and does not hold 
   });
   expect((await load(buildTable(10_300).replaceAll('pro', 'gold'))).errors).toEqual([
     expect.stringMatching(
-      /^standard input, row 2: unknown plan 'gold': expected one of pro, team \(and 10,\d+ more rows: 3, 4, 5, 6, 7, …\)$/,
+      /^standard input, row 2: unknown plan 'gold': expected one of pro, team \(and 10,\d+ more rows: 3, 4, (?:\d+, ){27}32, …\)$/,
     ),
     'standard input: stopped reading, because there are too many errors',
     expect.stringContaining('use --plan'),

@@ -68,12 +68,15 @@ test('applies an import at all replicas, including later ones and during a Redis
   expect(await runWithStanding('clear', 'customer=acme', ...REASON)).toEqual([
     0,
     'customer=acme: the limits file applies again',
-    'customer: 1/day instead of 3/day',
+    'customer: 2/day instead of 6/day',
+    'customer: the record alone gives 1/day instead of 3/day',
+    expect.stringMatching(/^warning: customer=acme is still rejected .*2\/day by an override/),
   ]);
   expect(await runWithStanding('set', 'customer=new', '--limit', '7', ...REASON)).toEqual([
     0,
     'customer=new: 7, until it is cleared',
-    'customer: 7/day instead of 1/day',
+    'customer: 14/day instead of 2/day',
+    'customer: the record alone gives 7/day instead of 1/day',
   ]);
   expect(await runWithStanding('clear', 'customer=acme', ...REASON)).toEqual([
     1,
@@ -91,6 +94,7 @@ test('applies an import at all replicas, including later ones and during a Redis
   ]);
   expect(await load('--replace')).toEqual([
     0,
+    expect.stringContaining('two=1 is still rejected'),
     '1 limit: 0 new, 0 changed, 1 unchanged, 3 removed',
     '  customer=new: 7 → no record',
     '  customer=x,path=/a: 4 → no record',

@@ -1,0 +1,23 @@
+/** Finds the changes of a record that take something from a customer, or let a blocked one in. */
+import { EMPTY_RECORD, isJsonRecord, parseCustomerRecord } from './customer-record.ts';
+import { getDatedField } from './dated-value.ts';
+import type { AccessChange } from './removals.ts';
+
+/** Takes the stored texts of a record. */
+export function listAccessChanges(beforeText: string, afterText: string): AccessChange[] {
+  // Only a JSON record can have a block, so a first import of a million plans parses nothing.
+  if (beforeText === afterText || (beforeText === '' && !isJsonRecord(afterText))) return [];
+  const before = parseCustomerRecord(beforeText) ?? EMPTY_RECORD;
+  const after = parseCustomerRecord(afterText) ?? EMPTY_RECORD;
+  const datedFields = after.dated?.map(getDatedField) ?? [];
+  const changes: readonly (AccessChange | false)[] = [
+    before.isBlocked && !after.isBlocked && 'unblocked',
+    !before.isBlocked && after.isBlocked && 'blocked',
+    before.plan !== '' && after.plan === '' && 'plansRemoved',
+    before.amounts.some(({ name }) => after.amounts.every((other) => other.name !== name)) &&
+      'limitsRemoved',
+    (before.dated ?? []).some((value) => !datedFields.includes(getDatedField(value))) &&
+      'datedValuesRemoved',
+  ];
+  return changes.filter((change) => change !== false);
+}
