@@ -5,7 +5,14 @@ import { createConnectTransport } from '@connectrpc/connect-web';
 import { expect, test } from 'vitest';
 import { findSuggestions } from '../../src/console/search/find-suggestions.ts';
 import { stripPort } from '../../src/console/search/query.ts';
-import { isSafeDefault, type Suggestion } from '../../src/console/search/ranking.ts';
+import {
+  Activity,
+  isSafeDefault,
+  matchClient,
+  promoteOtherCase,
+  rankSuggestions,
+  type Suggestion,
+} from '../../src/console/search/ranking.ts';
 import { RefusedKeySchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
 import { CustomerService } from '../../src/gen/weir/admin/v1/customer_pb.ts';
 import { RuleService } from '../../src/gen/weir/admin/v1/rule_pb.ts';
@@ -81,7 +88,21 @@ test('an exact match comes first, and is never cut', { tags: 'slow' }, async () 
     for (const name of [...IDS, ...ADDRESSES]) {
       const own = formatClient(name);
       const active = clients.filter((other) => other.name === name && other.requests > 0);
-      const suggestions = await search(ADDRESSES.includes(name) ? `${name}:51234` : name);
+      /** Drops a first suggestion in another letter case, which requires that the exact name is unknown. */
+      const searchExact = async (query: string, domains: readonly string[]) => {
+        const [first, ...others] = await search(query);
+        if (first?.title === own || first?.title.toLowerCase() !== own.toLowerCase())
+          return [first as Suggestion, ...others];
+        const known = clients.filter(({ hasRecord, requests }) => hasRecord || requests > 0);
+        expect(
+          known.filter((other) => other.name === name && domains.includes(other.domain)),
+        ).toEqual([]);
+        return others;
+      };
+      const suggestions = await searchExact(
+        ADDRESSES.includes(name) ? `${name}:51234` : name,
+        DOMAINS,
+      );
       const exact = suggestions.filter(({ title }) => title === own);
       expect(exact.map(({ params }) => params.domain).sort(), name).toEqual(DOMAINS);
       expect(suggestions[0]?.title, name).toBe(own);
@@ -92,7 +113,7 @@ test('an exact match comes first, and is never cut', { tags: 'slow' }, async () 
       if (active.length > 0 && !isBlocked)
         expect(active.map(({ domain }) => domain)).toContain(suggestions[0]?.params.domain);
       const text = own.slice(own.indexOf('=') + 1);
-      const [first] = await search(`shop ${text}`);
+      const [first] = await searchExact(`shop ${text}`, ['shop']);
       expect(first?.params, name).toEqual({ domain: 'shop', descriptor: own });
     }
     for (const name of LIMIT_NAMES) {
@@ -114,4 +135,32 @@ test.each([
   ['1.2:3', '1.2:3'],
 ])('%s is searched as %s', (text, expected) => {
   expect(stripPort(text)).toBe(expected);
+});
+
+const { IDLE, KNOWN, UNKNOWN, USED } = Activity;
+
+function suggest(title: string, text: string, activity: Activity): Suggestion {
+  const [params, match] = [{ domain: 'shop', descriptor: title }, matchClient(title, text)];
+  return { view: 'customer', params, title, detail: '', match, activity };
+}
+
+test('idle clients under many keys do not hide a partial match', () => {
+  const guesses = Array.from('abcde', (key) => suggest(`${key}=ac`, 'ac', IDLE));
+  const { suggestions } = rankSuggestions([suggest('a=acme', 'ac', KNOWN), ...guesses], 'ac');
+  expect(suggestions.map(({ title }) => title).join(' ')).toBe('a=ac b=ac c=ac a=acme d=ac e=ac');
+});
+
+test.each([
+  ['the only known client', { 'user=ACME': IDLE, 'user=acme': KNOWN }, 'user=acme'],
+  ['an exact client with usage', { 'user=ACME': USED, 'user=acme': KNOWN }, 'user=ACME'],
+  ['an unreadable exact client', { 'user=ACME': UNKNOWN, 'user=acme': KNOWN }, 'user=ACME'],
+  ['neither of two', { 'user=ACME': IDLE, 'user=acme': KNOWN, 'user=Acme': KNOWN }, 'user=ACME'],
+  ['no part of a client', { 'user=acme,path=/': KNOWN }, undefined],
+  ['no longer name', { 'user=acme-corp': KNOWN }, undefined],
+])('in another letter case, Enter opens %s', (_name, clients, expected) => {
+  const found = Object.entries(clients).map(([title, activity]) =>
+    suggest(title, 'ACME', activity),
+  );
+  const { suggestions } = rankSuggestions(promoteOtherCase(found, 'ACME'), 'ACME');
+  expect(suggestions.slice(0, 1).find(isSafeDefault)?.title).toBe(expected);
 });

@@ -6,12 +6,13 @@ import type { RefusedKey } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
 import type { FoundDescriptor, Rule, RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
 import { formatRecord, groupDigits } from '../format.ts';
-import { splitDomain, stripPort } from './query.ts';
+import { extractValue, splitDomain } from './query.ts';
 import {
   Activity,
   Match,
   matchClient,
   matchPartially,
+  promoteOtherCase,
   rankSuggestions,
   type Suggestion,
 } from './ranking.ts';
@@ -44,7 +45,7 @@ export async function findSuggestions(
   sources: SearchSources,
 ): Promise<SearchResult> {
   const { domain: named, text: typed } = splitDomain(query, sources.domains);
-  const text = stripPort(typed);
+  const text = extractValue(typed);
   const domains = named === '' ? sources.domains : [named];
   const searched = domains.slice(0, DOMAINS_SEARCHED_MAX);
   const failures: unknown[] = [];
@@ -62,12 +63,14 @@ export async function findSuggestions(
     return [];
   };
   const found = await Promise.all(searches.map((search) => search.catch(noteFailure)));
+  const all = [
+    ...findDomains(sources.domains, query),
+    ...findRejected(sources.rejected, domains, text),
+    ...found.flat(),
+  ];
+  const isComplete = failures.length === 0 && searched.length === domains.length;
   const { suggestions, isCut } = rankSuggestions(
-    [
-      ...findDomains(sources.domains, query),
-      ...findRejected(sources.rejected, domains, text),
-      ...found.flat(),
-    ],
+    isComplete ? promoteOtherCase(all, text) : all,
     text,
   );
   const problem =
@@ -80,7 +83,7 @@ export async function findSuggestions(
 }
 
 function dropIdle(suggestions: readonly Suggestion[]): Suggestion[] {
-  return suggestions.filter(({ activity }) => activity < Activity.IDLE);
+  return suggestions.filter(({ activity }) => activity <= Activity.KNOWN);
 }
 
 function findDomains(domains: readonly string[], query: string): Suggestion[] {
@@ -249,7 +252,7 @@ function describeState({ counters, assumedPrefixLength }: FoundDescriptor): Stat
       isUsed ? Activity.REJECTED : Activity.IDLE,
     ],
     [isUsed, 'Has usage', Activity.USED],
-    [isUnknown, 'Usage is unknown', Activity.IDLE],
+    [isUnknown, 'Usage is unknown', Activity.UNKNOWN],
     [counters.length === 0, 'No limit of its own', Activity.IDLE],
   ];
   const [, state, activity = Activity.IDLE] = states.find(([applies]) => applies) ?? [];

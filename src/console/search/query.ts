@@ -16,3 +16,8 @@ export function stripPort(text: string): string {
   const address = ipv6 ?? ipv4 ?? '';
   return parseNetwork(address) === null ? text : address;
 }
+
+/** Returns the ID or address in pasted text. The overrides and the history print a block by value as `*=VALUE`. */
+export function extractValue(text: string): string {
+  return stripPort(text.replace(/^\*=(?=.)/, ''));
+}

@@ -5,6 +5,8 @@ import type { Entry } from '../../core/rules/request.ts';
 
 /** The list has this many partial matches at most. Exact matches are never cut. */
 const PARTIAL_MATCHES_MAX = 10;
+/** Any text is an idle client of each rule for any value. The rest of these follow the partial matches, which exist. */
+const LEADING_GUESSES_MAX = 3;
 
 /** Best first. */
 export const Match = {
@@ -27,8 +29,9 @@ export const Activity = {
   REJECTED: 1,
   USED: 2,
   KNOWN: 3,
-  IDLE: 4,
-  NONE: 5,
+  UNKNOWN: 4,
+  IDLE: 5,
+  NONE: 6,
 } as const;
 export type Activity = (typeof Activity)[keyof typeof Activity];
 
@@ -65,6 +68,29 @@ export function matchClient(descriptor: string, text: string): Match {
   return values.length === 1 ? Match.EXACT : Match.WORD;
 }
 
+/**
+ * Treats `acme` as an exact match for `ACME` if it is the only such client, and nothing shows that a client `ACME` exists.
+ * A rule for any value makes every text a client, so Enter would otherwise open a page whose Block stops nobody.
+ */
+export function promoteOtherCase(
+  found: readonly Suggestion[],
+  text: string,
+): readonly Suggestion[] {
+  const clients = found.filter(
+    ({ view, activity }) => view === 'customer' && activity < Activity.IDLE,
+  );
+  const twins = clients.filter(({ title }) => {
+    const [entry, second] = listEntries(title);
+    const names = second === undefined ? [title, entry?.value ?? ''] : [];
+    return names.some((name) => name.toLowerCase() === text.toLowerCase());
+  });
+  const pages = new Set(twins.map(({ params }) => JSON.stringify(params)));
+  const mayHaveOthers = found.some(({ view }) => view === 'customers');
+  if (pages.size !== 1 || mayHaveOthers || clients.some(({ match }) => match <= Match.EXACT))
+    return found;
+  return found.map((item) => (twins.includes(item) ? { ...item, match: Match.EXACT } : item));
+}
+
 /** Merges the suggestions for the same page, sorts them, and cuts the partial matches. */
 export function rankSuggestions(
   found: readonly Suggestion[],
@@ -80,16 +106,30 @@ export function rankSuggestions(
     suggestion,
     entries: listEntries(suggestion.params.descriptor ?? ''),
   }));
-  const sorted = merged
-    .map((item) => ({ ...item, activity: inheritActivity(item, merged, text) }))
+  const ranked = merged
+    .map((item) => ({
+      ...item,
+      activity: inheritActivity(item, merged, text, true),
+      keyActivity: inheritActivity(item, merged, text, false),
+    }))
     .sort(
       (a, b) =>
         a.suggestion.match - b.suggestion.match ||
         a.activity - b.activity ||
         a.entries.length - b.entries.length ||
+        a.keyActivity - b.keyActivity ||
         matchClient(a.suggestion.title, text) - matchClient(b.suggestion.title, text),
+    );
+  const trailing = ranked
+    .filter(
+      ({ suggestion: { view, match }, activity }) =>
+        view === 'customer' && match === Match.EXACT && activity > Activity.KNOWN,
     )
-    .map(({ suggestion }) => suggestion);
+    .filter(({ entries }) => !entries.some(({ key }) => isAddressKey(key)))
+    .slice(LEADING_GUESSES_MAX);
+  const sorted = [...ranked.filter((item) => !trailing.includes(item)), ...trailing].map(
+    ({ suggestion }) => suggestion,
+  );
   const isPartial = ({ match }: Suggestion): boolean => match > Match.EXACT && match < Match.MORE;
   const cut = new Set(sorted.filter(isPartial).slice(PARTIAL_MATCHES_MAX));
   return { suggestions: sorted.filter((item) => !cut.has(item)), isCut: cut.size > 0 };
@@ -101,18 +141,19 @@ interface Parsed {
 }
 
 /**
- * A client is as active as its longer descriptors, and an address is as active as its other forms. So the whole client
- * comes first, and Enter does not lead to a block or a plan for only a part of its traffic.
+ * A client is as active as its longer descriptors, and with `joinsForms` an address is as active as its other forms. So
+ * the whole client comes first, and Enter does not lead to a block or a plan for only a part of its traffic.
  */
 function inheritActivity(
   { suggestion, entries: [own, second] }: Parsed,
   all: readonly Parsed[],
   text: string,
+  joinsForms: boolean,
 ): number {
   const { view, match, params, activity, title } = suggestion;
   if (view !== 'customer' || match > Match.EXACT || own === undefined || second !== undefined)
     return activity;
-  const isAddress = isAddressKey(own.key) && matchClient(title, text) === Match.EXACT;
+  const isAddress = joinsForms && isAddressKey(own.key) && matchClient(title, text) === Match.EXACT;
   const related = all.filter(
     ({ suggestion: other, entries }) =>
       other.view === 'customer' &&
