@@ -13,7 +13,8 @@ const ACTION_TITLES: Readonly<Record<ChangeDetails['action'], string>> = {
   'override-cleared': 'Override cleared',
   'lockout-lifted': 'Lockout lifted',
   'counter-reset': 'Usage reset',
-  'counter-refunded': 'Hits refunded',
+  // The action covers both a refund, which lowers the bill, and forgiven hits, which do not.
+  'counter-refunded': 'Hits credited',
 };
 /** An entry stores an override only as text, in every release. */
 const ZERO_LIMIT = /^limit 0\b/;

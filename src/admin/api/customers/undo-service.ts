@@ -32,7 +32,7 @@ export function createUndoService(context: AdminContext): CustomerMethods<'undoI
       const target = { ...origin, id: await store.beginImport(domain) };
       try {
         const rules = findDomain(context.ruleSource, domain);
-        const { rowCount, skipped, newCounters } = await stageReversal(
+        const { rowCount, skipped, newCounters, hasChanges } = await stageReversal(
           store,
           target,
           changes,
@@ -41,7 +41,8 @@ export function createUndoService(context: AdminContext): CustomerMethods<'undoI
         const result = await commitImport(withCaller(context, call), target, {
           rowCount,
           isReplace: false,
-          isDryRun: validateOnly,
+          // A repeated undo changes nothing, so it adds no history entry or event.
+          isDryRun: validateOnly || !hasChanges,
         });
         return create(UndoImportResponseSchema, {
           result: { ...result, newCounters },
@@ -62,8 +63,8 @@ async function stageReversal(
   target: ImportTarget,
   changes: readonly RecordChange[],
   rules: DomainRules | undefined,
-): Promise<{ rowCount: number; skipped: string[]; newCounters: number }> {
-  let newCounters = 0;
+): Promise<{ rowCount: number; skipped: string[]; newCounters: number; hasChanges: boolean }> {
+  let [newCounters, hasChanges] = [0, false];
   const skipped: string[] = [];
   for (let start = 0; start < changes.length; start += ROWS_PER_STEP) {
     const step = changes.slice(start, start + ROWS_PER_STEP);
@@ -73,6 +74,7 @@ async function stageReversal(
     );
     const rows = step.flatMap(({ descriptor, before, after }, index) => {
       const text = texts[index];
+      hasChanges ||= text === after;
       if (
         text === after &&
         rules?.customStartDays &&
@@ -86,5 +88,5 @@ async function stageReversal(
     });
     await store.addImportRows(target, rows);
   }
-  return { rowCount: changes.length - skipped.length, skipped, newCounters };
+  return { rowCount: changes.length - skipped.length, skipped, newCounters, hasChanges };
 }

@@ -21,6 +21,8 @@ test('the history names what happened, and is filtered by words', { tags: 'slow'
   });
   const { undoId } = await shop.load({ 'customer=dan': PRO });
   await shop.write('UndoImport', { undoId });
+  const repeated = await shop.write('UndoImport', { undoId });
+  expect(repeated).toMatchObject({ result: { counts: { unchanged: 1 } } });
   expect(await listTitles()).toEqual([
     'Customer blocked',
     'Customer unblocked',
