@@ -100,6 +100,14 @@ function SignedIn({
     const timer = window.setTimeout(() => setToast(null), TOAST_DURATION_MS);
     return () => clearTimeout(timer);
   }, [toast]);
+  // A page that is scrolled to its end cannot move a focused control out from under the result.
+  useEffect(() => {
+    const onKeyUp = ({ key }: KeyboardEvent): void => {
+      if (key === 'Tab' && isFocusUnderToast()) setToast(null);
+    };
+    window.addEventListener('keyup', onKeyUp);
+    return () => window.removeEventListener('keyup', onKeyUp);
+  }, []);
   const session: Session = {
     caller,
     canChange: caller.role === 'change',
@@ -111,12 +119,23 @@ function SignedIn({
       setRevision((current) => current + 1);
     },
   };
+  const dismiss = (): void => {
+    setToast(null);
+    document.querySelector('main')?.focus({ preventScroll: true });
+  };
   return h(
     SessionContext.Provider,
     { value: session },
     h(Shell, { signOut, togglePause: () => setPollingPaused(!isPollingPaused), dialog }),
-    el('div.toasts', { role: 'status' }, toast && renderToast(toast, () => setToast(null))),
+    el('div.toasts', { role: 'status' }, toast && renderToast(toast, dismiss)),
   );
+}
+
+function isFocusUnderToast(): boolean {
+  const focused = document.querySelector('main :focus');
+  if (focused === null) return false;
+  const { x, y, width, height } = focused.getBoundingClientRect();
+  return Boolean(document.elementFromPoint(x + width / 2, y + height / 2)?.closest('.toast'));
 }
 
 function renderToast(

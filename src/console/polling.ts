@@ -30,12 +30,12 @@ export interface Refreshable<T> extends Polled<T> {
 /**
  * Calls `load` every `intervalMs`, and immediately when `inputs` change or the operator makes a change. A null interval
  * disables polling, but transient failures are still retried. A hidden or paused tab does not poll, so the replicas can
- * stop sampling traffic.
+ * stop sampling traffic. A function derives the interval from the latest result, and must not change between renders.
  */
 export function usePoll<T>(
   load: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
-  intervalMs: number | null = REFRESH_MS,
+  intervalMs: number | null | ((data: T | undefined) => number) = REFRESH_MS,
   { ignoresPause = false } = {},
 ): Refreshable<T> {
   const { caller, isPollingPaused, revision } = useSession();
@@ -67,9 +67,10 @@ export function usePoll<T>(
         ...(previous.key === key && { data: previous.data, readAtMs: previous.readAtMs }),
         ...result,
       }));
+      const delayMs = typeof intervalMs === 'function' ? intervalMs(result.data) : intervalMs;
       if (result.error !== undefined && isTransient(result.error))
-        schedule(Math.min(intervalMs ?? REFRESH_MS, REFRESH_MS));
-      else if (intervalMs !== null) schedule(intervalMs);
+        schedule(Math.min(delayMs ?? REFRESH_MS, REFRESH_MS));
+      else if (delayMs !== null) schedule(delayMs);
     };
     void run();
     return () => {

@@ -1,10 +1,10 @@
 /** The console on a deployment with many similar clients, in Chromium. The tests share one tab, and run in order. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { fromBinary } from '@bufbuild/protobuf';
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { UpdateCustomerRequestSchema } from '../../src/gen/weir/admin/v1/customer_pb.ts';
-import { CHANGE_TOKEN } from '../integration/console-fixture.ts';
+import { CHANGE_TOKEN, createActions } from '../integration/console-fixture.ts';
 import { describeWithChromium } from '../support/programs.ts';
 import { until } from '../support/waiting.ts';
 import { createClientActions } from './client-page.ts';
@@ -68,6 +68,7 @@ function testSearch(): void {
     ['192.0.2.77/32', 'masked_remote_address=192.0.2.77/32'],
     ['shop acme', 'customer=acme'],
     ['c1', 'customer=c1'],
+    ['ACME-Corp', 'customer=acme-corp'],
   ])('Enter after %s opens %s', async (text, descriptor) => {
     await search(text);
     await page.keyboard.press('Enter');
@@ -217,6 +218,37 @@ function testHistory(): void {
   });
 }
 
+function testNarrowedToken(): void {
+  test('a token that loses a domain stops seeing its rows', async () => {
+    const { tokenFile, browser, server } = site;
+    const [token, others] = ['narrow-token-0123456789', readFileSync(tokenFile, 'utf8')];
+    const grant = (domains: string): void =>
+      writeFileSync(tokenFile, `${others}sam read ${token} domains=${domains}\n`);
+    grant('billing,shop');
+    await site.weir('override set billing account=secret --scale 2');
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+    const url = `http://${server}/weir.admin.v1.AdminService/GetCaller`;
+    await until(
+      () => fetch(url, { method: 'POST', headers, body: '{}' }),
+      ({ ok }) => ok,
+    );
+    await using tab = await browser.newPage();
+    const own = createActions(() => tab);
+    await tab.clock.install();
+    await tab.goto(`http://${server}/#/history`);
+    await own.submitToken(token);
+    await own.row('account=secret').waitFor();
+    grant('shop');
+    // The console asks for the token's domains every 10 s, and does not poll this list.
+    await until(
+      () => tab.clock.fastForward(10_000).then(() => own.row('account=secret').count()),
+      (count) => count === 0,
+    );
+    await own.row('203.0.113.99').first().waitFor();
+    expect(await own.row('billing').count()).toBe(0);
+  });
+}
+
 function testImports(): void {
   const rows = Array.from({ length: 500 }, (_, n) => `c${n},${n === 9 ? '' : 'Basic'},,\n`);
   const table = `customer,plan,monthly,blocked\n${rows.join('')}`;
@@ -243,12 +275,18 @@ function testImports(): void {
       for (const count of counts) expect(text).toContain(count);
     await audit();
     await click('Import 500 rows');
+    await see(counts[0] as string, page.locator('.toast'));
     await click('Dismiss');
   });
 
   test('an undo is named, and its import offers no second one', async () => {
     await open('history?search=sync');
-    expect((await change('Undo import')).preview).toContain('blocks 6 customers');
+    await click('Undo import');
+    expect((await submit()).preview).toContain('blocks 6 customers');
+    await open('history');
+    await page.getByRole('button', { name: 'Previous' }).focus();
+    await page.keyboard.press('Tab');
+    await page.waitForFunction(IS_FOCUS_VISIBLE, null, { timeout: 2000 });
     await open('history?search=import');
     await see('Revert undo', row('Import undone'));
     await see('Undone', row('sync'));
@@ -362,6 +400,7 @@ describeWithChromium('the console of a large deployment', (chromiumPath) => {
   describe('search', testSearch);
   describe('lists', testLists);
   describe('history', testHistory);
+  describe('tokens', testNarrowedToken);
   describe('imports', testImports);
   describe('dialogs', testDialogs);
   describe('screens', testScreens);

@@ -33,6 +33,7 @@ descriptors:
   - { key: member, rate_limit: { name: members, unit: day, requests_per_unit: 5 } }
   - { key: remote_address, rate_limit: { unit: day, requests_per_unit: 100 } }
   - { key: masked_remote_address, rate_limit: { unit: day, requests_per_unit: 100 } }
+  - { key: pilot, shadow_mode: true, rate_limit: { name: pilots, unit: day, requests_per_unit: 1 } }
   - key: two
     rate_limits:
       - { name: two-day, unit: day, requests_per_unit: 3 }
@@ -45,6 +46,13 @@ descriptors:
     value: login
     descriptors:
       - { key: masked_remote_address, rate_limit: { name: login, unit: day, requests_per_unit: 5 } }
+`,
+  'llm.yaml': `domain: llm
+customer_key: team
+descriptors:
+  - key: team
+    descriptors:
+      - { key: model, rate_limit: { name: tokens, unit: day, requests_per_unit: 9 } }
 `,
   'saas.yaml': `domain: saas
 customer_key: customer
@@ -183,18 +191,52 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
     test('warns if a raise of one exhausted limit leaves another', async () => {
       await send('shop', 'two=bob', 4);
       await openClient('shop', 'two=bob');
-      expectWarning(await change('Override limit', { Limit: '1' }), /still rejected/);
+      await click('Override limit');
+      await click('Override limit', dialog());
+      expectWarning(await submit(), /still rejected/);
+      await click('Dismiss');
       expect((await send('shop', 'two=bob')).status).toBe(429);
     });
 
-    test('warns before an override that an earlier one outranks, and marks the loser', async () => {
-      for (const name of ['two-day', 'two-year'])
-        await weir(`override set shop two=cat --limit ${name}=2`);
-      await send('shop', 'two=cat', 3);
-      await openClient('shop', 'two=cat');
-      expectWarning(await change('Override limit'), /takes precedence/);
-      expect(await send('shop', 'two=cat')).toMatchObject({ status: 429, limit: 2 });
-      await see('× the limit', row('Not in force'));
+    test.each([
+      ['overrides that name them', 'cat', ['--limit two-day=2', '--limit two-year=2'], 2],
+      ['a factor', 'dan', ['--scale 4'], 12],
+    ])('raises every exhausted limit above %s', async (_name, id, options, limit) => {
+      for (const option of options) await weir(`override set shop two=${id} ${option}`);
+      expect(await send('shop', `two=${id}`, limit + 1)).toMatchObject({ status: 429, limit });
+      await openClient('shop', `two=${id}`);
+      await click('Override limit');
+      await dialog().getByLabel('Reason').fill('x');
+      const commands = (await dialog().locator('pre').innerText()).split('&&');
+      expect(commands.map((text) => /--limit \S*(two-\w+)=/.exec(text)?.[1]).sort()).toEqual([
+        'two-day',
+        'two-year',
+      ]);
+      const { preview, isGreen } = await submit();
+      await click('Dismiss');
+      expect(preview).not.toContain('still rejected');
+      expect([isGreen, (await send('shop', `two=${id}`)).status]).toEqual([true, 200]);
+    });
+
+    test('judges a customer whose only limit matches many values', async () => {
+      expect(await openClient('llm', 'team=red')).toMatch(/^Not blocked/);
+      await weir('customer block llm team=red');
+      expect(await openClient('llm', 'team=red')).toMatch(/^Blocked: .*ann blocked .*: abuse/);
+      expect((await send('llm', 'team=red,model=x')).status).toBe(429);
+    });
+
+    test('names the limit that would reject without shadow mode', async () => {
+      expect((await send('shop', 'pilot=ann', 2)).status).toBe(200);
+      expect(await openClient('shop', 'pilot=ann')).toMatch(/^Allowed: .*pilots would reject/);
+    });
+
+    test('says that a lockout has ended, although its counter is kept', async () => {
+      await send('shop', 'guest=bob', 3);
+      await weir('override set shop guest=bob --limit 9');
+      await openClient('shop', 'guest=bob');
+      const { toast, isGreen } = await change('Lift lockout');
+      expect(toast).toContain('guests: the lockout ends');
+      expect([isGreen, (await send('shop', 'guest=bob')).status]).toEqual([true, 200]);
     });
 
     test('keeps a block under a raise, and keeps the raise after Unblock', async () => {
@@ -233,6 +275,40 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       const address = 'masked_remote_address=203.0.113.140/32';
       expect((await send('shop', `${address} + route=login,${address}`, 8)).status).toBe(429);
       expect(await searchAndOpen('203.0.113.140')).toMatch(/^Rejected: .*limit login/);
+    });
+
+    test('opens the form of an address that has the traffic', async () => {
+      await send('shop', 'route=login,masked_remote_address=10.1.1.1/32', 6);
+      expect(await searchAndOpen('*=10.1.1.1')).toMatch(/^Rejected: .*limit login/);
+    });
+
+    test('warns about a block by value that misses its client', async () => {
+      await send('shop', 'masked_remote_address=2001:db8:1:2::/64');
+      await open('overrides?domain=shop');
+      await click('Block a value');
+      for (const [value, warning] of [
+        ['user=ann', 'without its key'],
+        ['192.0.2.0/33', 'not a valid network'],
+        ['[2001:db8:1:2::abcd]:443', 'as 2001:db8:1:2::/64, which the block misses'],
+      ] as const) {
+        await dialog().getByLabel('Value', { exact: true }).fill(value);
+        await see(warning, dialog());
+      }
+      await click('Cancel');
+    });
+
+    test("names a network's block, and warns before lifting it for one address", async () => {
+      await weir('override set shop *=198.51.100.0/24 --limit 0');
+      const verdict = await openClient('shop', 'remote_address=198.51.100.4');
+      expect(verdict).toContain('ann blocked *=198.51.100.0/24 until');
+      expectWarning(await change('Unblock'), /every other address in 198.51.100.0\/24/);
+    });
+
+    test('prefills enough forgiven hits to let the client in', async () => {
+      await send('shop', 'user=eager', 9);
+      await openClient('shop', 'user=eager');
+      expect((await change('Forgive hits')).isGreen).toBe(true);
+      expect((await send('shop', 'user=eager')).status).toBe(200);
     });
 
     test('shows the override of a rule that is in force, and previews a change from it', async () => {
@@ -303,7 +379,8 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       const topUp = await change('Top up', { 'Amount to add': '100' });
       for (const result of [upgrade, topUp]) {
         expectWarning(result, /override/);
-        expect(result.preview).toContain('stays at 25/month');
+        for (const text of [result.preview, result.toast])
+          expect(text).toContain('stays at 25/month');
       }
       expect(await send('saas', 'customer=held')).toMatchObject({ status: 429, limit: 25 });
     });
@@ -346,6 +423,17 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       await open('history');
       expectWarning(await change('Undo import'), /customer=day .*rejected/);
       expect((await send('saas', 'customer=day')).status).toBe(429);
+    });
+
+    test('fits a customer with exhausted meters on a phone', async () => {
+      await send('saas', 'customer=phone + customer=phone,meter=requests', 11);
+      await weir('override set saas customer=phone,meter=requests --limit 5');
+      const laptop = page.viewportSize() as { width: number; height: number };
+      await page.setViewportSize({ width: 390, height: 844 });
+      await openClient('saas', 'customer=phone');
+      await see('Other limits of this customer');
+      await audit();
+      await page.setViewportSize(laptop);
     });
 
     test('shows the scheduled plan as the one after a trial', async () => {

@@ -21,20 +21,21 @@ export async function startConsole(
 ) {
   const folder = mkdtempSync(join(tmpdir(), 'weir-console-'));
   resources.defer(() => rmSync(folder, { recursive: true }));
-  writeFileSync(join(folder, 'tokens'), `ann change ${CHANGE_TOKEN}\nrex read ${READ_TOKEN}\n`);
+  const tokenFile = join(folder, 'tokens');
+  writeFileSync(tokenFile, `ann change ${CHANGE_TOKEN}\nrex read ${READ_TOKEN}\n`);
   writeFileSync(join(folder, 'token'), CHANGE_TOKEN);
   const ADMIN_PORT = String(await freePort());
   const start = async (env = {}) =>
     resources.use(await startService({ ...options, env: { ...options.env, ...env } }));
   const [first, second, browser] = await Promise.all([
-    start({ ADMIN_PORT, ADMIN_TOKEN_FILE: join(folder, 'tokens') }),
+    start({ ADMIN_PORT, ADMIN_TOKEN_FILE: tokenFile }),
     start(),
     launchBrowser(chromiumPath),
   ]);
   resources.defer(() => browser.close());
   const server = `127.0.0.1:${ADMIN_PORT}`;
   const cliEnv = { WEIR_SERVER: server, WEIR_TOKEN_FILE: join(folder, 'token') };
-  return { first, second, browser, server, cliEnv, ...(await openPage(browser)) };
+  return { first, second, browser, server, cliEnv, tokenFile, ...(await openPage(browser)) };
 }
 
 /** Returns shorthands for what a user does on the current page. */

@@ -118,7 +118,9 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
           el('div', { key: failure.count, ref: reveal }, renderNote('bad', failure.text)),
       ),
     ],
-    command: formatCommand(change.toCommand(entered), reason),
+    command: (change.steps ?? [change])
+      .map((step) => formatCommand(step.toCommand(entered), reason))
+      .join(' &&\n'),
     submitLabel: warnings.length > 0 ? `${change.title} anyway` : change.title,
     isDangerous: change.isDangerous === true,
     canSubmit: preview.error === undefined && effects.length + warnings.length > 0,
@@ -154,7 +156,7 @@ function describeResult(change: Change, values: Values, outcome: Outcome): Chang
   const credit = buildSuggestedCredit(outcome);
   return {
     title: `${warnings.length > 0 ? 'Saved with a warning' : change.successTitle}: ${subject}`,
-    lines: warnings.length > 0 ? warnings : outcome.effects,
+    lines: [...warnings, ...outcome.effects],
     isWarning: warnings.length > 0 || change.isBlock === true || leavesRejected(outcome),
     action: credit && renderChangeButton(credit.title, () => credit, 'small'),
   };

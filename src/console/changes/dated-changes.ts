@@ -3,7 +3,7 @@ import { createInvalidError } from '../../core/operation-error.ts';
 import type { Counter } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { DatedValue } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { getStoredLimitName, groupDigits } from '../format.ts';
-import { type Change, leavesRejected, type Values } from './change.ts';
+import { type Change, demoteWarnings, type Values } from './change.ts';
 import {
   type DomainDescriptor,
   type RecordChange,
@@ -41,6 +41,8 @@ export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[
       domain,
       descriptor,
       ...toCliOptions(toPlanChange(values)),
+      // Without a time, the command would make a permanent change.
+      ...(values['from'] || values['until'] ? [] : ['--until', 'TIME']),
     ],
     send: async (values, metadata) => {
       if (values['from'] || values['until'])
@@ -108,12 +110,8 @@ export function buildCancel(target: DomainDescriptor, { value, until }: DatedVal
     isDangerous: true,
     fields: [],
     toCommand: () => ['customer', 'set', domain, descriptor, ...toCliOptions(change)],
-    send: async (_values, metadata) => {
-      const outcome = await updateCustomer(target, change, metadata);
-      if (leavesRejected(outcome)) return outcome;
-      // Ending the value is the purpose of this dialog, so it needs no warning.
-      return { effects: [...outcome.effects, ...outcome.warnings], warnings: [] };
-    },
+    // Ending the value is the purpose of this dialog, so it needs no warning.
+    send: (_values, metadata) => updateCustomer(target, change, metadata).then(demoteWarnings),
   };
 }
 

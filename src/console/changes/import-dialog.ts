@@ -64,7 +64,8 @@ export function ImportDialog({ domain }: { domain: string }): JSX.Element {
   const [formElement, output] = [useRef<HTMLDivElement>(null), useRef<HTMLDivElement>(null)];
   // The form is longer than a laptop's screen, and the step's result comes after it.
   useLayoutEffect(() => {
-    if (stage.kind === 'uploading' || stage.kind === 'committing') return;
+    // An upload disables the fields, of which one may have the focus.
+    if (stage.kind === 'committing' || (stage.kind === 'uploading' && stage.rows > 0)) return;
     if (stage.kind !== 'editing' || stage.errors.length > 0) output.current?.focus();
     else formElement.current?.querySelector('input')?.focus();
   }, [stage]);
@@ -185,14 +186,14 @@ function useImport(): {
     setStage({ ...stage, kind: 'committing' });
     try {
       const request = { importId: stage.importId, ...stage.upload.commitFields };
-      const { counts, warnings } = await customerApi.commitImport(request, {
+      const { counts, accessChanges, warnings } = await customerApi.commitImport(request, {
         timeoutMs: COMMIT_TIMEOUT_MS,
       });
       openImportId.current = null;
       showDialog(null);
       showChangeResult({
         title: 'Customers imported',
-        lines: [formatImportCounts(counts), ...warnings],
+        lines: [formatImportCounts(counts), ...describeAccessChanges(accessChanges), ...warnings],
         isWarning: warnings.length > 0,
       });
     } catch (error) {

@@ -4,11 +4,11 @@ import { createInvalidError } from '../../core/operation-error.ts';
 import { formatTarget } from '../../core/rules/limit-name.ts';
 import { BLOCK_NAME } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
-import type { Override } from '../../gen/weir/admin/v1/admin_pb.ts';
+import type { NextRequest, Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { adminApi } from '../api.ts';
 import { formatDateTime, formatEffect, groupDigits, isBlockingOverride } from '../format.ts';
-import { stripPort } from '../search/query.ts';
+import { extractValue } from '../search/query.ts';
 import {
   type Change,
   type ChangeMetadata,
@@ -17,6 +17,7 @@ import {
   toOutcome,
   type Values,
 } from './change.ts';
+import { warnAboutValue } from './value-warnings.ts';
 
 export interface ChangeTarget {
   readonly domain: string;
@@ -65,8 +66,10 @@ export function buildLimitOverride(subject: string, limits: readonly LimitChoice
     title: 'Override limit',
     subject,
     successTitle: 'Override set',
+    // A client who keeps retrying can outgrow the prefilled value while the dialog is open.
+    refreshesPreview: limits.some(({ entries }) => entries.length > 0),
     fields: [limitField, amountField, DURATION],
-    toCommand: ({ limit, amount = '', duration = '' }) => {
+    toCommand: ({ limit, amount = amountField.initial, duration = '' }) => {
       const [target, effect] = [findLimit(limit), parseAmount(amount)];
       const prefix = target.entries.length > 0 && target.rule !== '' ? `${target.rule}=` : '';
       return [
@@ -79,9 +82,46 @@ export function buildLimitOverride(subject: string, limits: readonly LimitChoice
         duration,
       ];
     },
-    send: ({ limit, amount = '', duration = '' }, metadata) => {
+    send: ({ limit, amount = amountField.initial, duration = '' }, metadata) => {
       const { domain, rule, entries } = findLimit(limit);
       return setOverride({ domain, rule, entries }, parseAmount(amount), duration, metadata);
+    },
+  };
+}
+
+/**
+ * Gives each exhausted limit its suggested value. One factor for all limits would not do: it loses to an earlier override
+ * that names a limit, and can lower an earlier raise. `single` is the dialog for one limit.
+ */
+export function buildRaiseOfSeveral(exhausted: readonly LimitChoice[], single: Change): Change {
+  const steps = exhausted.map((limit) => buildLimitOverride(single.subject, [limit]));
+  const isRaised = ({ descriptor, rule, cause, startsLockout }: NextRequest): boolean =>
+    (startsLockout || !['block', 'lockout', 'closed'].includes(cause)) &&
+    exhausted.some(
+      (limit) => limit.rule === rule && formatDescriptor(limit.entries) === descriptor,
+    );
+  // A dry run does not see the other steps, so it warns about the limits that they raise.
+  const dropExpectedWarnings = (outcome: Outcome): readonly string[] => {
+    const rejected = outcome.client?.nextRequests.filter((next) => next.outcome === 'rejected');
+    return rejected?.length && rejected.every(isRaised) ? [] : outcome.warnings;
+  };
+  return {
+    ...single,
+    title: 'Override limits',
+    successTitle: 'Overrides set',
+    alternative: {
+      text: `${steps.length} limits are exhausted, and each gets an override. You can also raise one limit, to a value of your choice.`,
+      change: single,
+    },
+    steps,
+    refreshesPreview: false,
+    fields: [DURATION],
+    send: async (values, metadata) => {
+      const outcomes: Outcome[] = [];
+      for (const step of steps) outcomes.push(await step.send(values, metadata));
+      const effects = [...new Set(outcomes.flatMap((outcome) => outcome.effects))];
+      if (!metadata.validateOnly) return { ...(outcomes.at(-1) as Outcome), effects };
+      return { effects, warnings: [...new Set(outcomes.flatMap(dropExpectedWarnings))] };
     },
   };
 }
@@ -111,7 +151,7 @@ export function buildTemporaryBlock(base: Omit<ChangeTarget, 'rule'>): Change {
 }
 
 function toValueBlock({ domain = '', value = '' }: Values): Change {
-  return buildTemporaryBlock({ domain, entries: [{ key: '*', value: stripPort(value) }] });
+  return buildTemporaryBlock({ domain, entries: [{ key: '*', value: extractValue(value) }] });
 }
 
 /** Blocks an ID, an address or a network under every key. The first of `domains` is preselected. */
@@ -137,7 +177,14 @@ export function buildValueBlock(domains: readonly string[], initialValue: string
       { ...DURATION, initial: '24h' },
     ],
     toCommand: (values) => toValueBlock(values).toCommand(values),
-    send: (values, metadata) => toValueBlock(values).send(values, metadata),
+    send: async (values, metadata) => {
+      const { domain = '', value = '' } = values;
+      const [outcome, warnings] = await Promise.all([
+        toValueBlock(values).send(values, metadata),
+        warnAboutValue(domain, extractValue(value)),
+      ]);
+      return { ...outcome, warnings: [...outcome.warnings, ...warnings] };
+    },
   };
 }
 

@@ -1,7 +1,8 @@
 /** The buttons at the top of a client's page. What they preselect follows the API's verdict. */
 
 import { isAddressKey } from '../../core/envoy-addresses.ts';
-import { getLimitName } from '../../core/rules/limit-name.ts';
+import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
+import { parseWideNetwork } from '../../core/rules/networks.ts';
 import { findAnyKeyValue, formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type {
   Counter,
@@ -23,6 +24,7 @@ import { buildLift } from '../changes/lockout-changes.ts';
 import {
   buildClear,
   buildLimitOverride,
+  buildRaiseOfSeveral,
   buildTemporaryBlock,
   buildValueBlock,
   type LimitChoice,
@@ -31,6 +33,9 @@ import type { Content } from '../element.ts';
 import { isBlockingOverride } from '../format.ts';
 import type { Polled } from '../polling.ts';
 import { selectNextRequest } from './verdict.ts';
+
+/** One dialog raises at most this many limits, because each takes a call. */
+const RAISES_MAX = 10;
 
 /** The customer that plans, top-ups and blocks apply to. */
 export interface Owner {
@@ -83,53 +88,56 @@ export function toLimitChoice(counter: Counter): LimitChoice {
 function sortDecidingFirst(counters: readonly Counter[], next: NextRequest | undefined): Counter[] {
   const rule = next?.outcome === 'rejected' ? next.rule : null;
   const decides = ({ target }: Counter): number => Number(target?.rule === rule);
-  return counters.toSorted((a, b) => decides(b) - decides(a));
+  return counters.toSorted(
+    (a, b) => decides(b) - decides(a) || Number(b.isOver) - Number(a.isOver),
+  );
 }
 
 function renderLimitActions(
-  { domain, descriptor }: DomainDescriptor,
+  shown: DomainDescriptor,
   counters: readonly Counter[],
   next: NextRequest | undefined,
 ): Content {
   const lockedOut = counters.find(({ blockedUntil }) => blockedUntil !== undefined);
-  const addDescriptor = (limit: LimitChoice): LimitChoice => {
-    const own = formatDescriptor(limit.entries);
-    return own === descriptor ? limit : { ...limit, name: `${limit.name} of ${own}` };
-  };
   return [
     lockedOut !== undefined &&
       renderChangeButton(
         'Lift lockout',
-        () => buildLift(domain, locateCounter(lockedOut).descriptor),
+        () => buildLift(shown.domain, locateCounter(lockedOut).descriptor),
         'primary',
       ),
     counters.length > 0 &&
       renderChangeButton(
         'Override limit',
-        () =>
-          buildLimitOverride(`${domain} ${descriptor}`, listRaises(counters).map(addDescriptor)),
+        () => buildRaise(shown, counters),
         next?.cause === 'block' || lockedOut ? '' : 'primary',
       ),
   ];
 }
 
-/** If several limits of a descriptor are exhausted, raising one does not let the client in, so a factor for all comes first. */
-function listRaises(counters: readonly Counter[]): LimitChoice[] {
-  const choices = counters.map(toLimitChoice);
-  const { descriptor } = locateCounter(counters[0] as Counter);
+/** If several limits are exhausted, raising one does not let the client in. */
+function buildRaise(
+  { domain, descriptor }: DomainDescriptor,
+  counters: readonly Counter[],
+): Change {
+  const isOwn = (counter: Counter): boolean => locateCounter(counter).descriptor === descriptor;
+  const toChoice = (counter: Counter): LimitChoice => {
+    const choice = toLimitChoice(counter);
+    const name = `${choice.name} of ${formatDescriptor(choice.entries)}`;
+    return isOwn(counter) ? choice : { ...choice, name };
+  };
+  const single = buildLimitOverride(`${domain} ${descriptor}`, counters.map(toChoice));
   const exhausted = counters
-    .filter((counter) => locateCounter(counter).descriptor === descriptor)
-    .filter(({ isOver, isTrial, isBlocked }) => isOver && !isTrial && !isBlocked)
-    .map(toLimitChoice);
-  const factor = Math.max(
-    ...exhausted.map(({ suggested, allows }) =>
-      Math.ceil(Number.parseInt(suggested, 10) / Number.parseInt(allows, 10)),
-    ),
+    .filter(({ isOver, isTrial, used = 0, capacity }) => isOver && !isTrial && used >= capacity)
+    // A limit of 0 on a longer descriptor can be a feature that the customer's plan lacks.
+    .filter((counter) => !counter.isBlocked && (counter.capacity > 0 || isOwn(counter)))
+    .map(toChoice);
+  // A request-supplied limit has the same target as its counterpart in the limits file, and comes first.
+  const targets = exhausted.map((choice) => formatTarget(choice));
+  const distinct = exhausted.filter(
+    (choice, index) => targets.indexOf(formatTarget(choice)) === index,
   );
-  const [first, second] = exhausted;
-  if (first === undefined || second === undefined || !Number.isFinite(factor)) return choices;
-  const allows = `exhausted: ${exhausted.map(({ name }) => name).join(', ')}`;
-  return [{ ...first, rule: '', name: 'All limits', allows, suggested: `${factor}x` }, ...choices];
+  return distinct.length > 1 ? buildRaiseOfSeveral(distinct.slice(0, RAISES_MAX), single) : single;
 }
 
 function renderPlanActions(
@@ -177,6 +185,22 @@ function buildClientBlock(shown: DomainDescriptor, owner: Owner | null): Change 
   };
 }
 
+/** The page is that of one address, but a network's block can only be lifted as a whole. */
+function buildUnblock(block: Override): Change {
+  const clear = buildClear(block);
+  const value = findAnyKeyValue(block.target?.entries) ?? '';
+  if (parseWideNetwork(value) === null) return clear;
+  const warning = `this also unblocks every other address in ${value}`;
+  return {
+    ...clear,
+    isDangerous: true,
+    send: async (values, metadata) => {
+      const outcome = await clear.send(values, metadata);
+      return { ...outcome, warnings: [warning, ...outcome.warnings] };
+    },
+  };
+}
+
 function isByValue({ target }: Override): boolean {
   return findAnyKeyValue(target?.entries) !== null;
 }
@@ -199,6 +223,6 @@ function listUnblocks({ shown, usage, record, owner }: Client): Change[] {
   ];
   return [
     ...records.map((blocked) => buildBlock(toDomainDescriptor(shown.domain, blocked), false)),
-    ...overrides.toSorted((a, b) => Number(isByValue(a)) - Number(isByValue(b))).map(buildClear),
+    ...overrides.toSorted((a, b) => Number(isByValue(a)) - Number(isByValue(b))).map(buildUnblock),
   ];
 }

@@ -79,7 +79,7 @@ export function HistoryView({ params }: ViewProps): JSX.Element {
 export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boolean): JSX.Element {
   const undoneIds = findUndoneIds(entries);
   const renderChange = (entry: HistoryEntry): Content => [
-    el('strong', entry.title),
+    el('strong', entry.title || entry.action),
     entry.at !== undefined && el('small.phone', formatDateTime(entry.at)),
     showsTarget && el('div.phone', renderTarget(entry)),
     el('small', localizeTimes(describeDifference(entry))),

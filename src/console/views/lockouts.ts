@@ -33,8 +33,8 @@ const SCAN_INTERVAL_MS = 60_000;
 const FILTER_PAUSE_MS = 700;
 
 type Row = Lockout & { readonly domain: string };
-/** A string says why lockouts are missing. It is an item, so that it survives when pages are combined. */
-type Item = Row | string;
+/** Problems are items, so that they survive when pages are combined. A null stands for a lockout that the API skipped. */
+type Item = Row | string | null;
 
 export function LockoutsView({ params }: ViewProps): JSX.Element {
   const { caller, canChange } = useSession();
@@ -87,17 +87,13 @@ async function listLockouts(
   try {
     const page = await lockoutApi.listLockouts({ target: { domain }, pageToken }, { signal });
     const needle = stripPort(search).toLowerCase();
-    const items: Item[] = page.lockouts
+    const rows = page.lockouts
       .filter(({ descriptor, displayName }) =>
         `${descriptor}\n${displayName}`.toLowerCase().includes(needle),
       )
       .map((lockout) => ({ ...lockout, domain }));
-    if (page.skipped > 0)
-      items.push(
-        `Cannot list ${formatCount(page.skipped, 'lockout')} in ${domain} whose values are too long or are not UTF-8.`,
-      );
     return {
-      items,
+      items: [...rows, ...Array<null>(page.skipped).fill(null)],
       nextPageToken: page.nextPageToken ? `${index}:${page.nextPageToken}` : nextDomain,
     };
   } catch (error) {
@@ -110,9 +106,15 @@ async function listLockouts(
 const getKey = ({ domain, descriptor, rule }: Row): string => `${domain} ${descriptor} ${rule}`;
 
 function renderLockouts(items: readonly Item[], empty: Content, canChange: boolean): Content {
-  const lockouts = items.filter((item) => typeof item !== 'string');
+  const lockouts = items.filter((item) => item !== null && typeof item !== 'string');
+  const skipped = items.filter((item) => item === null).length;
   const rows = [...new Map(lockouts.map((lockout) => [getKey(lockout), lockout])).values()];
   return [
+    skipped > 0 &&
+      renderNote(
+        'warning',
+        `Cannot list ${formatCount(skipped, 'lockout')} whose values are too long or are not UTF-8.`,
+      ),
     items.map((item) => typeof item === 'string' && renderNote('warning', item)),
     renderTable({
       rows: rows.toSorted((a, b) => getKey(a).localeCompare(getKey(b), 'en', { numeric: true })),

@@ -81,7 +81,7 @@ describeWithChromium('with reworded responses, the console', (chromiumPath) => {
   test('shows that SHADOW_MODE takes precedence over a closed domain', async () => {
     const { change, see } = await start({ SHADOW_MODE: 'true' });
     await change('override set shop --mode closed');
-    await see(ANN, /^Allowed$/);
+    await see(ANN, /^Allowed$/, 'SHADOW_MODE is on: no request is rejected.');
   });
 
   test('shows who blocked a customer', async () => {
