@@ -206,9 +206,7 @@ function testHistory(): void {
 
   test('the history is filtered by text beyond its first page', async () => {
     await site.weir('override set gw orders --scale 2', 'spring sale');
-    await Promise.all(
-      Array.from({ length: 55 }, (_, n) => site.weir(`override set gw app=n${n} --scale 2`)),
-    );
+    for (let n = 0; n < 55; n += 1) await site.weir(`override set gw app=n${n} --scale 2`);
     await open('history');
     await see('Page 1');
     expect(await row('spring sale').count()).toBe(0);
