@@ -208,7 +208,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       await click('Override limit');
       await dialog().getByLabel('Reason').fill('x');
       const commands = (await dialog().locator('pre').innerText()).split('&&');
-      expect(commands.map((text) => /--limit \S*(two-\w+)=/.exec(text)?.[1]).sort()).toEqual([
+      expect(commands.map((text) => /--limit \S*(two-\w+)=/.exec(text)?.[1] ?? '').sort()).toEqual([
         'two-day',
         'two-year',
       ]);
