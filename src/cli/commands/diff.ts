@@ -9,6 +9,7 @@ import { parseLimits } from '../../config/parse-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
 import { formatCount } from '../../core/format-count.ts';
 import { fetchPages } from '../../core/pages.ts';
+import type { KeyFormat } from '../../core/rules/key-format.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
 import { withLimitsInput } from '../check/limits-input.ts';
@@ -48,7 +49,10 @@ interface PredictionOptions {
 }
 /** `input` is the file that the path `-` stands for. */
 type Options = OptionValues<typeof OPTIONS> &
-  PredictionOptions & { readonly input: LimitsFile | undefined };
+  PredictionOptions & {
+    readonly input: LimitsFile | undefined;
+    readonly keyFormat: KeyFormat['name'];
+  };
 
 export const diffCommand = defineCommand({
   name: 'diff',
@@ -82,8 +86,9 @@ export const diffCommand = defineCommand({
     if (second !== undefined && flags.server === undefined)
       rejectOptions({ maxRejected: flags.maxRejected, for: flags.for }, 'without --server');
     const predictionOptions = parsePredictionOptions(flags);
+    const keyFormat = readKeyFormat(env);
     return withLimitsInput(paths, context, (input) => {
-      const options = { ...flags, ...predictionOptions, input };
+      const options = { ...flags, ...predictionOptions, input, keyFormat };
       if (second === undefined) return diffWithServer(null, first, options, context);
       if (options.server !== undefined) return diffWithServer(first, second, options, context);
       const [old, next] = compilePaths([first, second], options, context) as [Domains, Domains];
@@ -109,7 +114,7 @@ async function diffWithServer(
     context,
   ) as [Domains, Domains?];
   const files = await fetchActiveFiles(client);
-  const active = compileActiveFiles(files, output);
+  const active = compileActiveFiles(files, options, output);
   await checkTokenDomains(client, next);
   const customers = await compareCustomers({ old: active, next }, options, context);
   const changed = new ChangedRules({ old: active, next });
@@ -176,6 +181,12 @@ async function checkTokenDomains(client: AdminClient, domains: Domains): Promise
   );
 }
 
+function readKeyFormat(env: Context['env']): KeyFormat['name'] {
+  const name = env['KEY_FORMAT']?.toLowerCase() || 'exact';
+  if (name === 'exact' || name === 'reference') return name;
+  throw new UsageError(`invalid KEY_FORMAT '${env['KEY_FORMAT']}': expected exact or reference`);
+}
+
 function parsePredictionOptions({
   for: duration,
   maxRejected,
@@ -230,7 +241,12 @@ function compilePaths(
     ];
     if (checked !== null && errors.length === 0) {
       const files = checked.outcomes.filter(({ domains }) => domains.length > 0);
-      return [compileDomains(files.map(({ file }) => checked.parse(file)))];
+      return [
+        compileDomains(
+          files.map(({ file }) => checked.parse(file)),
+          options.keyFormat,
+        ),
+      ];
     }
     for (const problem of sortByPosition(errors))
       output.printError(formatProblem(manifests.relocate(problem)));
@@ -260,10 +276,14 @@ async function fetchActiveFiles(client: AdminClient): Promise<ActiveFile[]> {
   return files;
 }
 
-function compileActiveFiles(files: readonly ActiveFile[], output: Output): Domains {
+function compileActiveFiles(
+  files: readonly ActiveFile[],
+  { keyFormat }: Options,
+  output: Output,
+): Domains {
   const parsed = files.map(({ name, text }) => parseLimits(name, text));
   const errors = parsed.flatMap(({ problems }) => problems).filter(isError);
-  if (errors.length === 0) return compileDomains(parsed);
+  if (errors.length === 0) return compileDomains(parsed, keyFormat);
   for (const problem of errors) output.printError(formatProblem(problem));
   throw new CommandError(
     "cannot compare: this CLI cannot read the server's limits. Use the server's version of weir",

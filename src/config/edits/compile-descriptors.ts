@@ -29,14 +29,20 @@ export function compileDescriptors(
 }
 
 /** The files must be valid. Files of one domain are merged in the order given. */
-export function compileDomains(files: readonly ParsedLimits[]): Domains {
+export function compileDomains(
+  files: readonly ParsedLimits[],
+  keyFormat: KeyFormat['name'] = 'exact',
+): Domains {
   const byDomain = new Map<string, ParsedLimits[]>();
   for (const file of files) {
     const name = file.domain ?? '';
     byDomain.set(name, [...(byDomain.get(name) ?? []), file]);
   }
   return new Map(
-    [...byDomain].map(([domain, domainFiles]) => [domain, compileChecked(domain, domainFiles)]),
+    [...byDomain].map(([domain, domainFiles]) => [
+      domain,
+      { ...compileChecked(domain, domainFiles), keyFormat },
+    ]),
   );
 }
 

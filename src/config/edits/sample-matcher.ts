@@ -29,6 +29,7 @@ export interface Match {
 export class SampleMatcher {
   readonly root: RuleNode | null;
   readonly #domain: CompiledDomain['rules'] | undefined;
+  readonly #keyFormat: CountedLimit['keyFormat'];
   /** By each descriptor's first rule. */
   readonly #descriptors = new Map<Rule | null | undefined, DescriptorConfig>();
   /** A search among wildcards takes linear time, so each sample entry is searched for only once. */
@@ -36,6 +37,7 @@ export class SampleMatcher {
 
   constructor(domain: CompiledDomain | undefined) {
     this.#domain = domain?.rules;
+    this.#keyFormat = domain?.keyFormat ?? 'exact';
     this.root = domain?.rules.root ?? null;
     let index = 0;
     for (const descriptor of domain?.descriptors ?? []) {
@@ -65,7 +67,8 @@ export class SampleMatcher {
     const found = (node?.rule ? [node, ...node.additionalNodes] : []).map((each): CountedLimit => {
       const check = new Check();
       domain?.matchNode(each, request, check);
-      return { rule: check.rule as Rule, key: check.key + markSharedLevels(each, request.entries) };
+      const key = check.key + markSharedLevels(each, request.entries);
+      return { rule: check.rule as Rule, key, keyFormat: this.#keyFormat };
     });
     const counted = found.filter(({ rule }) => !rule.unlimited);
     return {

@@ -9,7 +9,8 @@ import { EditRecorder } from './edit-recorder.ts';
 import { SharedEdits } from './shared-edits.ts';
 
 export function createEditRecorder(settings: Settings, logger: Logger): EditRecorder {
-  return new EditRecorder({ logger, replicaName: formatReplicaName(settings), wallNow });
+  const { keyFormat } = settings.counters;
+  return new EditRecorder({ logger, replicaName: formatReplicaName(settings), wallNow, keyFormat });
 }
 
 /** Shares the edits through Redis, if it is configured. Startup does not wait for Redis. */
