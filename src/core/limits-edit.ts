@@ -43,6 +43,8 @@ export interface EditedLimit extends NamedLimit {
   readonly previous: LimitSize | null;
   /** How many times lower the most reduced plan is, or 0 if a plan became 0. Absent if no plan was reduced. */
   readonly planFactor?: number;
+  /** With `planFactor`: the requests of the plans that the limit no longer names. Absent before 0.17.0. */
+  readonly removedPlans?: Readonly<Record<string, number>> | undefined;
   /** The limit has plans, and the edit changed none of them. `carryBaselines` consumes this field, so it is not stored. */
   readonly hasSamePlans?: true;
   /** The edit added the rule for one value, as a ban or as an exception to the rule for all values. */

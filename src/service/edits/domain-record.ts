@@ -101,12 +101,13 @@ export function carryBaselines(edits: readonly RecordedEdit[]): RecordedEdit[] {
     const limits = edit.limits.map(({ hasSamePlans, ...limit }) => {
       const earlier = latest.get(limit.rule);
       if (earlier === undefined || !hasOwnPrevious(limit)) return limit;
-      const { previous, planFactor, atMs } = earlier;
+      const { previous, planFactor, removedPlans, atMs } = earlier;
       const isBrief = previous !== null && edit.atMs - atMs < BRIEF_RAISE_MS;
       return {
         ...limit,
         ...(isBrief && computeShortfall(limit.previous, previous) > 1 && { previous }),
         ...(hasSamePlans && planFactor !== undefined && { planFactor }),
+        ...(hasSamePlans && removedPlans !== undefined && { removedPlans }),
       };
     });
     for (const limit of limits.filter(hasOwnPrevious))
