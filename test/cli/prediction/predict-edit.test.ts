@@ -126,6 +126,24 @@ test.each<[string, string, Setup, number, string]>([
   expect(prediction?.isOnlyLoosened).toBe(edit === RAISE && setup.isCurrent !== false);
 });
 
+test.each([
+  ['below what is used', 12_000, 10_000, 1],
+  ['that rejects nobody yet', 12_000, 90_000, 0],
+  ['that is used up already', 100_000, 10_000, 0],
+])('a cut of a monthly quota %s', async (_, used, requests, expectedCode) => {
+  const sent = { counts: [{ rule: 'user', used, resetMs: 25 * 86_400_000 }] };
+  const prediction = await observe(`100000/month -> ${requests}/month`, { sent }, 10_000);
+  const history = {
+    limits: [],
+    gaps: [],
+    error: null,
+    settled: [],
+    unsettled: [],
+    isConclusive: false,
+  };
+  expect(checkMaxRejected(history, prediction, 0.2).code).toBe(expectedCode);
+});
+
 test('a server that stops ends the command', async () => {
   const error = new NoResponseError('no response');
   await expect(observe(CUT, { tailError: error }, 1000)).rejects.toBe(error);
