@@ -215,8 +215,10 @@ async function enablePersistence(pair: Pair, { node, file }: Server): Promise<vo
   expect((await pair[0].weir('status')).join('\n')).toMatch(
     /no durable copy.*redis\.md#customer-records/,
   );
+  const original = readFileSync(file, 'utf8');
   const settings = await followPersistenceSteps(node);
-  const savedByCommands = readFileSync(file, 'utf8');
+  // A file that Redis has rewritten loads the modules of its arguments twice.
+  expect(readFileSync(file, 'utf8')).toBe(original);
   appendFileSync(file, `\n${settings.join('\n')}\n`);
   await node.restart();
   // Each command fails until the connection that it uses is back.
@@ -231,7 +233,7 @@ async function enablePersistence(pair: Pair, { node, file }: Server): Promise<vo
 
   await expectState(pair, KEPT, 'after enabling persistence and restarting Redis');
   expect(await readNotes(pair[0])).not.toContain('data_loss');
-  expect(savedByCommands).toMatch(/^appendonly yes$/m);
+  expect(await node.text('INFO', 'persistence')).toContain('aof_enabled:1');
   expect((await pair[0].weir('status')).join('\n')).not.toContain('no durable copy');
 }
 

@@ -1,12 +1,15 @@
 /** Follows docs/guides/redis.md on Sentinel and on a cluster, with only its printed blocks, and then fails over. */
-import { readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../../config/support.ts';
 import { startAdminReplica } from '../../support/admin-replica.ts';
 import { until } from '../../support/child.ts';
 import { parseAssignments, readCodeBlock } from '../../support/docs/code-blocks.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
-import type { RedisNode } from '../../support/redis/redis-node.ts';
+import { buildServerArgs, type RedisNode, startRedisNode } from '../../support/redis/redis-node.ts';
 import { SENTINEL_PRIMARY, startSentinelFixture } from '../../support/redis/sentinel-fixture.ts';
+import { closeAfterTest } from '../../support/runner/closing.ts';
 
 const PAGE = 'guides/redis.md';
 const FILES = {
@@ -32,14 +35,15 @@ interface Deployment {
   failOver(): Promise<unknown>;
 }
 
-/** Runs the block that contains `text` on each node, and checks that a restart would keep the user. */
+/** Runs the block that contains `text` on each node, and checks that only a Sentinel rewrites its configuration. */
 async function paste(text: string, nodes: readonly RedisNode[]): Promise<void> {
   const lines = readCodeBlock(PAGE, text).trim().split('\n');
   for (const node of nodes) {
     for (const [command = '', ...args] of lines.map((line) => line.split(' ')))
       expect(await node.text(command, ...args)).toBe('OK');
     const [, file = ''] = /^config_file:(\S+)/m.exec(await node.text('INFO', 'server')) ?? [];
-    expect(readFileSync(file, 'utf8')).toMatch(/^user weir on /m);
+    const isSentinel = (await node.role()) === 'sentinel';
+    expect(/^user weir on /m.test(readFileSync(file, 'utf8'))).toBe(isSentinel);
   }
 }
 
@@ -93,6 +97,31 @@ async function expectFailover({ env, servers, failOver }: Deployment): Promise<v
   for (const server of servers) expect(await server.call('ACL', 'LOG')).toEqual([]);
   await Promise.all([first.stop(), second.stop()]);
 }
+
+test('the line from ACL LIST keeps the user through a restart', async () => {
+  const directory = createLimitsDirectory({});
+  const node = await startRedisNode({
+    name: 'redis',
+    args: (port) => buildServerArgs(port, directory),
+  });
+  closeAfterTest({ close: () => node.kill() });
+  await paste('+evalsha', [node]);
+  const readUser = async () =>
+    ((await node.call('ACL', 'LIST')) as string[]).find((line) => line.startsWith('user weir '));
+  const line = await readUser();
+  appendFileSync(join(directory, `redis-${node.port}.conf`), `${line}\n`);
+  await node.restart();
+  expect(
+    (
+      await until(
+        () => readUser().catch(() => null),
+        (own) => own !== null,
+      )
+    )
+      ?.split(' ')
+      .sort(),
+  ).toEqual(line?.split(' ').sort());
+});
 
 test('Sentinel', async () => {
   await using fixture = await startSentinelFixture();

@@ -150,7 +150,7 @@ export async function pollForPromotion(candidates: readonly RedisNode[]): Promis
 
 /** Returns the arguments for a server that has no persistence and syncs new replicas without delay. */
 export function buildServerArgs(port: number, directory: string): string[] {
-  // CONFIG REWRITE needs a file.
+  // A test can add settings to this file before a restart.
   const file = join(directory, `redis-${port}.conf`);
   writeFileSync(file, '');
   const settings = {
