@@ -10,6 +10,7 @@ import { startOwnRedis } from '../support/admin-replica.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { startInProcessService } from '../support/in-process-service.ts';
 import { describeWithEnvoy, describeWithTwemproxy } from '../support/programs.ts';
+import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { startEnvoyProxy, Twemproxy } from '../support/redis/redis-proxies.ts';
 import { type BaseService, type ServiceOptions, startService } from '../support/service.ts';
 
@@ -79,6 +80,17 @@ describeWithEnvoy('behind redis_proxy of Envoy', (program) => {
     expect(sum).toEqual(repeatPerUser(LIMIT));
     expect(await one.metricSum('weir_degraded_charges_total')).toBe(0);
     expect(await one.metricSum('weir_breaker_closed')).toBe(3);
+  });
+
+  test('detects a cluster behind the proxy, and shares the keys of REDIS_TYPE=PROXY', async () => {
+    await using cluster = await startClusterFixture({ hasReplicas: false });
+    const ports = cluster.nodes().map(({ port }) => port);
+    await using proxy = await startEnvoyProxy(program, ports, { isCluster: true });
+    const env = { REDIS_URL: `127.0.0.1:${proxy.port}` };
+    await using one = await startInProcessService(buildOptions(env));
+    await using two = await startInProcessService(buildOptions({ ...env, REDIS_TYPE: 'PROXY' }));
+    expect(await countAllowed([one, two], LIMIT + 4)).toEqual(repeatPerUser(LIMIT));
+    expect(await one.metricSum('weir_degraded_charges_total')).toBe(0);
   });
 });
 

@@ -16,6 +16,11 @@ export interface ProxyOptions {
   readonly serverTimeoutMs?: number;
 }
 
+export interface EnvoyProxyOptions extends ProxyOptions {
+  /** The servers are nodes of a Redis Cluster, so Envoy routes by hash slot. */
+  readonly isCluster?: boolean;
+}
+
 export interface RedisProxy extends AsyncDisposable {
   readonly port: number;
 }
@@ -27,21 +32,25 @@ const LOOPBACK = '127.0.0.1';
 export async function startEnvoyProxy(
   program: string,
   serverPorts: readonly number[],
-  { serverTimeoutMs = SERVER_TIMEOUT_MS }: ProxyOptions = {},
+  { serverTimeoutMs = SERVER_TIMEOUT_MS, isCluster = false }: EnvoyProxyOptions = {},
 ): Promise<RedisProxy> {
-  const envoy = await Envoy.start(program, buildBootstrap(serverPorts, serverTimeoutMs));
+  const envoy = await Envoy.start(program, buildBootstrap(serverPorts, serverTimeoutMs, isCluster));
   return {
     port: Number(new URL(envoy.url).port),
     [Symbol.asyncDispose]: () => envoy[Symbol.asyncDispose](),
   };
 }
 
-function buildBootstrap(serverPorts: readonly number[], timeoutMs: number): Bootstrap {
+function buildBootstrap(
+  serverPorts: readonly number[],
+  timeoutMs: number,
+  isCluster: boolean,
+): Bootstrap {
   const toAddress = (port: number) => ({ socket_address: { address: LOOPBACK, port_value: port } });
   const proxy = {
     '@type': 'type.googleapis.com/envoy.extensions.filters.network.redis_proxy.v3.RedisProxy',
     stat_prefix: 'redis',
-    settings: { op_timeout: `${timeoutMs / 1000}s` },
+    settings: { op_timeout: `${timeoutMs / 1000}s`, enable_redirection: isCluster },
     prefix_routes: { catch_all_route: { cluster: 'redis' } },
   };
   const bootstrap = {
@@ -59,9 +68,10 @@ function buildBootstrap(serverPorts: readonly number[], timeoutMs: number): Boot
       clusters: [
         {
           name: 'redis',
-          type: 'STATIC',
+          ...(isCluster
+            ? { cluster_type: { name: 'envoy.clusters.redis' }, lb_policy: 'CLUSTER_PROVIDED' }
+            : { type: 'STATIC', lb_policy: 'MAGLEV' }),
           connect_timeout: '1s',
-          lb_policy: 'MAGLEV',
           load_assignment: {
             cluster_name: 'redis',
             endpoints: [
