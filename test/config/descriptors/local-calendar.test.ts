@@ -19,6 +19,11 @@ test.each([
     'timezone: Europe/Berlni',
     "unknown time zone 'Europe/Berlni'. Did you mean 'Europe/Berlin'?",
   ],
+  [DAY, 'timezone: BST', "warning: ambiguous time zone 'BST' is read as Asia/Dhaka"],
+  [DAY, 'timezone: cst', "warning: ambiguous time zone 'cst' is read as America/Chicago"],
+  ...'CET EET EST GMT HST MET MST UCT UTC WET'
+    .split(' ')
+    .map((zone) => [DAY, `timezone: ${zone}`, VALID]),
   [DAY, 'timezone: berlin', "Did you mean 'Europe/Berlin'?"],
   [DAY, 'timezone: New York', "Did you mean 'America/New_York'?"],
   [DAY, 'timezone: "+02:00"', "unknown time zone '+02:00'. Use an IANA name such as Europe/Berlin"],
