@@ -73,7 +73,10 @@ async function readUsage(
   return Object.fromEntries(usages.map((row) => [row.entries.customer, row[column]]));
 }
 
-/** Replicas report their hits when they renew. A hit that the leader allowed too late stays counted. */
+/**
+ * Replicas report their hits when they renew. A hit that the leader allowed too late stays counted. If a replica stops
+ * while no leader responds, its unreported hits are stranded with its share.
+ */
 async function auditLedgers(
   { fleet }: Deployment,
   { leased }: Traffic,
@@ -82,14 +85,31 @@ async function auditLedgers(
   expect(leased.rejected, 'false rejections').toBeLessThan(
     FALSE_REJECTION_RATIO_MAX * leased.served,
   );
-  const usedMin = leased.served + small.served - small.stranded;
+  const countedMin = leased.served + small.served;
   const usedMax =
     leased.served + leased.rejected + Math.min(SMALL_LIMIT, small.served + small.rejected);
   for (const voter of fleet.voters) {
-    const readUsed = async (): Promise<number> =>
-      (await voter.readMetrics())?.sum('weir_quota_window_hits', 'state="used"') ?? 0;
-    const used = await until(readUsed, (hits) => hits >= usedMin, EVENT_MS_MAX, POLL_MS);
-    expect(used, `hits in the ledger of ${voter.id}`).toBeLessThanOrEqual(usedMax);
+    const readLedger = async () => {
+      const metrics = await voter.readMetrics();
+      const read = (state: string): number =>
+        metrics?.sum('weir_quota_window_hits', `state="${state}"`) ?? 0;
+      return {
+        granted: read('granted'),
+        used: read('used'),
+        returned: read('returned'),
+        stranded: read('stranded'),
+      };
+    };
+    const ledger = await until(
+      readLedger,
+      ({ used, stranded }) => used + stranded >= countedMin,
+      EVENT_MS_MAX,
+      POLL_MS,
+    );
+    expect(
+      ledger.used,
+      `hits in the ledger of ${voter.id}: ${JSON.stringify(ledger)}`,
+    ).toBeLessThanOrEqual(usedMax);
   }
 }
 
