@@ -67,3 +67,11 @@ test.each([
   expect(history).toContain(text);
   expect((await replica.send('customer=acme')).status).toBe(status);
 });
+
+test.each([
+  ['reference', 'No usage is recorded with KEY_FORMAT=reference'],
+  ['exact', 'Usage is recorded from now on'],
+])('adding keep_periods with %s keys', async (format, expected) => {
+  const { printed } = await diff(file(MONTHLY), file(add(MONTHLY, 'keep_periods: 3')), format);
+  expect(printed[0]).toContain(`keep_periods changed. ${expected}`);
+});
