@@ -49,6 +49,12 @@ test('every linked section gives the impact, a check and a fix', () => {
   }
 });
 
+test('unrecorded usage links to the section that names it', () => {
+  expect(runbooks.get(PROBLEM_KINDS.usage_not_recorded.runbook)).toMatch(
+    /^## Usage is not recorded/,
+  );
+});
+
 /** These come from prom-client, not from WEIR_METRICS. */
 const RUNTIME = [
   'process_cpu_seconds_total',
