@@ -12,6 +12,10 @@ const FACTOR_SHOWN_MIN = 1.05;
 function computeRateFactor(old: Rule, next: Rule): number | null {
   const [before, after] = [measureLimit(old), measureLimit(next)];
   if ((before.windowMs === 0) !== (after.windowMs === 0) || before.requests === 0) return null;
+  const [from, to] = [old.limit.window, next.limit.window];
+  // A calendar window's `lengthMs` is its shortest length, such as 28 days for a month.
+  if (from.unit === to.unit && from.multiplier === to.multiplier)
+    return after.requests / before.requests;
   return after.requests / convertRequests(before, after.windowMs);
 }
 
