@@ -33,7 +33,8 @@ export function formatExplanation(
   if (limits.length > 1) lines.push('a request must be within all of these limits');
   if (costs !== null) lines.push(formatCostTreatment(costs));
   const isCounted = limits.some(({ rule }) => !rule.unlimited);
-  if (isAllOrNothing && isCounted) lines.push('charge: all_or_nothing (from the domain)');
+  if (isCounted && limits.some(({ rule }) => rule.countsRejected)) lines.push('charge: all');
+  else if (isAllOrNothing && isCounted) lines.push('charge: all_or_nothing (from the domain)');
   return lines;
 }
 
@@ -93,7 +94,7 @@ function formatLimitLines(
     );
   if (counterKey !== '') lines.push(`counter: ${counterKey}`);
   if (rule.replaces.length > 0) lines.push(`replaces: ${rule.replaces.join(', ')}`);
-  lines.push(...rule.displayLines);
+  lines.push(...listSettings(rule));
   const startKey = rule.startsOn?.key ?? '';
   if (startKey !== '')
     lines.push(
@@ -103,6 +104,14 @@ function formatLimitLines(
   lines.push(`on store failure: ${describeFailureMode(rule)}`);
   if (rule.limit.isCritical) lines.push('critical: yes');
   return lines;
+}
+
+/** A plan, a customer's limit or an override scales the `burst` of the limits file. */
+function listSettings({ displayLines, limit, whenLimited }: Rule): string[] {
+  return displayLines.flatMap((line) => {
+    if (!line.startsWith('burst: ')) return line;
+    return whenLimited === undefined ? `burst: ${limit.capacity}` : [];
+  });
 }
 
 /** Lists the known domains, to be appended to an "unknown domain" message. */
