@@ -103,18 +103,19 @@ export const diffCommand = defineCommand({
 async function diffWithServer(
   oldPath: string | null,
   newPath: string,
-  options: Options,
+  given: Options,
   context: Context,
 ): Promise<ExitCode> {
   const { output } = context;
-  const client = await connectAdmin(options, context);
+  const client = await connectAdmin(given, context);
+  const served = await fetchActiveFiles(client);
+  const options = { ...given, keyFormat: served.keyFormat ?? given.keyFormat };
   const [next, old] = compilePaths(
     oldPath === null ? [newPath] : [newPath, oldPath],
     options,
     context,
   ) as [Domains, Domains?];
-  const files = await fetchActiveFiles(client);
-  const active = compileActiveFiles(files, options, output);
+  const active = compileActiveFiles(served.files, options, output);
   await checkTokenDomains(client, next);
   const customers = await compareCustomers({ old: active, next }, options, context);
   const changed = new ChangedRules({ old: active, next });
@@ -124,7 +125,7 @@ async function diffWithServer(
   // The changes are shown while the traffic is observed.
   if (!options.json)
     printLines([...formatComparison(comparison), ...formatCustomers(customers)], output);
-  const isCurrent = async () => isDeepStrictEqual(await fetchActiveFiles(client), files);
+  const isCurrent = async () => isDeepStrictEqual(await fetchActiveFiles(client), served);
   const { code, reasons, json } = await predictEffects({ changed, isCurrent }, options, context);
   if (options.json) printJson({ ...comparison, ...json, ...customers.report }, output);
   for (const reason of reasons) output.printError(`weir: ${reason}`);
@@ -263,9 +264,14 @@ interface ActiveFile {
   text: string;
 }
 
-async function fetchActiveFiles(client: AdminClient): Promise<ActiveFile[]> {
+/** `keyFormat` is null if the replica is too old to report it. */
+async function fetchActiveFiles(
+  client: AdminClient,
+): Promise<{ files: ActiveFile[]; keyFormat: KeyFormat['name'] | null }> {
+  let keyFormat: KeyFormat['name'] | null = null;
   const files: ActiveFile[] = [];
   for await (const page of fetchPages(client.listLimits, {})) {
+    if (page.keyFormat === 'exact' || page.keyFormat === 'reference') keyFormat = page.keyFormat;
     for (const file of page.files) {
       // A large file spans several pages.
       const last = files.at(-1);
@@ -273,7 +279,7 @@ async function fetchActiveFiles(client: AdminClient): Promise<ActiveFile[]> {
       else files.push(file);
     }
   }
-  return files;
+  return { files, keyFormat };
 }
 
 function compileActiveFiles(

@@ -59,6 +59,8 @@ test.each([
   const replica = await startReplica(file(MONTHLY), { redisPort, env: { KEY_FORMAT: format } });
   await replica.send('customer=acme@3000');
   const next = file(...limits);
+  const diffed = await replica.weir('diff', createLimitsDirectory({ shop: next }), '--for', '0');
+  expect(diffed[1]).toContain(text);
   writeFileSync(join(replica.directory, 'limits.yaml'), next);
   const history = await until(
     async () => (await replica.weir('history', 'shop')).join('\n'),
