@@ -38,7 +38,8 @@ async function startPair() {
   });
   const { port, address } = await startHttpServer((request, response) => {
     state.requests += 1;
-    void (state.interceptor ?? route)(request, response);
+    if (state.interceptor === null) void route(request, response);
+    else state.interceptor(request, response);
   });
   const text = formatContact({ host: '127.0.0.1', port, isTls: false, worker: 0, key: inbox.key });
   const list = (times: number, contacts = [text], isServing = true): void => {
