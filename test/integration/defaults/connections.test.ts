@@ -62,7 +62,9 @@ describeWithEnvoy('connections with default settings', (envoyPath) => {
     async (settings) => {
       await using redis = await startRedis();
       const redisUrl = `127.0.0.1:${redis.port}`;
-      const env = { ...settings, JSON_ENDPOINT: 'loopback' };
+      // This test needs the default HOST. A replica that divides limits does not publish this machine's address.
+      const wildcard = { HOST: '0.0.0.0', LOCAL_LIMITER_REPLICAS: '2' };
+      const env = { ...settings, ...wildcard, JSON_ENDPOINT: 'loopback' };
       await using deployment = await startDeployment({
         envoyPath,
         limits,

@@ -1,10 +1,10 @@
 /** Which rejections are blamed on an edit that takes a plan off a limit. */
 import { expect, test } from 'vitest';
-import { indexLastChanges, listBaselines } from '../../src/admin/judge/last-changes.ts';
-import { summarizeEdit } from '../../src/config/edits/summarize-edit.ts';
-import { carryBaselines } from '../../src/service/edits/domain-record.ts';
-import { captureParsed, parse } from '../config/edits/limits.ts';
-import { runScenario } from './scenario.ts';
+import { indexLastChanges, listBaselines } from '../../../src/admin/judge/last-changes.ts';
+import { summarizeEdit } from '../../../src/config/edits/summarize-edit.ts';
+import { carryBaselines } from '../../../src/service/edits/domain-record.ts';
+import { captureParsed, parse } from '../../config/edits/limits.ts';
+import { runScenario } from '../scenario.ts';
 
 const limit = (plans: string, requests = 2) =>
   `rate_limit: { unit: day, requests_per_unit: ${requests}${plans && `, plans: { ${plans} }`} }`;
