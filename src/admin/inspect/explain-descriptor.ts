@@ -21,6 +21,7 @@ import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { shortenNames } from '../../core/short-names.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
+import { isSameDescriptor } from '../../customers/overrides/override-set.ts';
 import {
   amountAppliesTo,
   type CustomerRecord,
@@ -28,12 +29,19 @@ import {
   sumTopUps,
 } from '../../customers/records/customer-record.ts';
 import { RULES_MISSING } from '../../limiter/rule-source.ts';
-import type { ExplainFormat, TextResult, Verdict } from '../replica/replica.ts';
+import type {
+  ExplainFormat,
+  NextRequest,
+  NextRequestQuery,
+  TextResult,
+  Verdict,
+  VerdictResult,
+} from '../replica/replica.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
 import { chargeCheck, type DescriptorChecks, findDescriptorChecks } from './descriptor-checks.ts';
 import { expandEntries } from './expand-names.ts';
 import type { CounterSources } from './inspect-counters.ts';
-import { decide } from './next-request.ts';
+import { decide, decideNextRequests } from './next-request.ts';
 import { type LockoutSources, readLockout } from './read-lockout.ts';
 import { ReadOnlyStore, Reads } from './read-only-store.ts';
 
@@ -41,12 +49,26 @@ interface Found extends DescriptorChecks {
   readonly record: CustomerRecord | undefined;
 }
 
-/** `text` is `key=value,key=value`. */
+/** Answers the query, and explains the descriptor `text` from the same reads and decision. */
+export async function explainVerdict(
+  query: NextRequestQuery,
+  text: string,
+  live: CounterSources,
+): Promise<VerdictResult> {
+  const reads = new Reads(live);
+  const decisions = await decideNextRequests(query, live, reads).catch(() => []);
+  const sources = { ...live, store: reads, requestLimits: reads };
+  const result = await explainDescriptor(query.domain, text, 'text', sources, decisions[0]);
+  return { ...result, decisions };
+}
+
+/** `text` is `key=value,key=value`. The descriptor is decided unless `decided` has it. */
 export async function explainDescriptor(
   domain: string,
   text: string,
   format: ExplainFormat,
   deps: CounterSources,
+  decided: readonly NextRequest[] = [],
 ): Promise<TextResult> {
   const { overrides, requestLimits, isGlobalShadowMode } = deps;
   const { current } = deps.rules;
@@ -84,7 +106,8 @@ export async function explainDescriptor(
   const [counts, requestLimitCounts, { cause }] = await Promise.all([
     read(found.fromFile),
     read(found.areRequestLimitsIgnored ? [] : found.fromRequests),
-    decide(rules, descriptor, { ...deps, store: new ReadOnlyStore(new Reads(deps.store)) }),
+    decided.find(({ entries }) => isSameDescriptor(entries, descriptor.entries)) ??
+      decide(rules, descriptor, { ...deps, store: new ReadOnlyStore(new Reads(deps)) }),
   ]);
   if (format === 'json') {
     const object = buildJson(explanation, counts, requestLimitCounts, found);
