@@ -2,7 +2,8 @@
 import type { DurationMs } from '../../core/time.ts';
 import type { Check } from '../../core/verdict/check.ts';
 import { createLockoutCharge } from '../../limiter/lockouts/lockout-marker.ts';
-import { computeAllowed, type Totals } from '../../limiter/usage/usage-counters.ts';
+import { computeAllowed } from '../../limiter/usage/usage-counters.ts';
+import type { UsageRecorder } from '../../limiter/usage/usage-recorder.ts';
 import { pause } from '../../runtime/waits.ts';
 import { chargeCheck } from './descriptor-checks.ts';
 import type { LockoutSources } from './read-lockout.ts';
@@ -12,10 +13,26 @@ const LOCK_MS: DurationMs = 10_000;
 const LOCK_ATTEMPTS_MAX = 50;
 const LOCK_PAUSE_MS: DurationMs = 20;
 
-/** Hits from before `keep_periods` was set are in neither total, so both bound the result. */
-export function countForgivable(used: number, oldLimit: number, totals: Totals | null): number {
-  if (totals === null) return 0;
-  return Math.max(0, Math.min(totals.charged, used - Math.max(oldLimit, computeAllowed(totals))));
+/**
+ * Returns the hits to take off the check's reading, and records them first, so that no hit is forgiven twice. Hits from
+ * before `keep_periods` was set are neither allowed nor rejected in the totals, so both bound the result.
+ */
+export async function claimForgivable(
+  check: Check,
+  oldLimit: number,
+  billing: Pick<UsageRecorder, 'readTotals' | 'addForgiven'> | null,
+  isDryRun = false,
+): Promise<number> {
+  if (billing === null) return 0;
+  const [totals, forgiven] = await Promise.all([
+    billing.readTotals(check),
+    billing.addForgiven(check, 0),
+  ]);
+  if (totals === null || forgiven === null) return 0;
+  const excess = check.after - Math.max(oldLimit, computeAllowed(totals));
+  const hits = Math.max(0, Math.min(totals.charged - forgiven, excess));
+  if (isDryRun || hits === 0) return hits;
+  return (await billing.addForgiven(check, hits)) === null ? 0 : hits;
 }
 
 /**

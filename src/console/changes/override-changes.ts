@@ -325,5 +325,5 @@ async function clearOverrides(
       `${formatTarget({ ...(override.target ?? target), rule: override.displayName })}: removes “${formatEffect(override)}”`,
   );
   if (clearedTotal > texts.length) texts.push(`and ${clearedTotal - texts.length} more`);
-  return toOutcome(target.domain, texts, response);
+  return toOutcome(target.domain, [...texts, ...response.effects], response);
 }

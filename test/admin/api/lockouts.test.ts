@@ -226,13 +226,16 @@ test('changes that leave a client locked out say so, and a lift then keeps its c
     /^0\nDESCRIPTOR +LIMIT +USED +ENDS IN\nuser=ann +user +4 of 3 +\d+ \w+$/,
   );
   expect(await run(a, 'lockout lift shop user=ann')).toMatch(/^1\n.*lockout kept.* add --reset$/);
-  for (const command of [
-    'customer unblock shop user=ann',
-    'override set shop user=ann --limit 5000/day --for 1h',
-    'customer set shop user=ann --plan pro',
-  ])
+  for (const [command, flag] of [
+    ['customer unblock shop user=ann', '--reset'],
+    ['override set shop user=ann --limit 5000/day --for 1h', '--reason'],
+    ['customer set shop user=ann --plan pro', '--reason'],
+  ] as const)
     expect(await run(a, command)).toMatch(
-      /^0\n.*user=ann is still locked out for .* by the limit user .*weir lockout lift shop user=ann --reset/s,
+      new RegExp(
+        `^0\\n.*user=ann is still locked out for .* by the limit user .*weir lockout lift shop user=ann ${flag}`,
+        's',
+      ),
     );
   expect(await run(a, 'lockout lift shop user=ann --dry-run')).toMatch(
     /would be lifted.*nothing was changed/s,

@@ -3,7 +3,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { AUTHOR, daily, define, startOperator, toTarget } from './operator.ts';
+import { startOwnRedis } from '../../../support/admin-replica.ts';
+import { AUTHOR, callAs, daily, define, startOperator, toTarget } from './operator.ts';
 
 const NESTED = define(
   `key: user, ${daily()}, descriptors: [{ key: model, ${daily('', 'per-model')} }]`,
@@ -23,16 +24,82 @@ test.each([
   expect(await allowed('user=ann', 2)).toBe(2);
 });
 
+test.each([
+  ['a limit of 5', '5', 7],
+  ['a limit of 0', '0', 0],
+])('the suggestion for %s survives further retries', async (_, limit, earlier) => {
+  const { allowed, console, change } = await startOperator(define(`key: user, ${daily()}`));
+  await change(`override set shop per-user --limit ${limit}`);
+  await allowed('user=ann', earlier);
+  const { counters } = await console('GetCounters', { target: toTarget('user=ann') });
+  await allowed('user=ann', 6);
+  await change(`override set shop user=ann --limit ${counters[0]?.['suggestedLimit']}`);
+  expect(await allowed('user=ann', 1)).toBe(1);
+});
+
+test('the wait ignores a limit that has one hit left, because a rejection does not charge it', async () => {
+  const { allowed, console } = await startOperator(
+    define(
+      'key: user, rate_limits: [{ unit: day, requests_per_unit: 3 }, { unit: year, requests_per_unit: 4 }]',
+    ),
+  );
+  await allowed('user=ann', 4);
+  const { nextRequests, counters } = await console('GetCounters', { target: toTarget('user=ann') });
+  const [retryAt, resetsAt] = [nextRequests[0]?.['retryAt'], counters[0]?.['resetsAt']];
+  expect(Date.parse(String(retryAt)) - Date.parse(String(resetsAt))).toBeLessThan(10_000);
+});
+
+test("the block of an address advises a block under every key, which covers a route's limit", async () => {
+  const limit = (name: string) => `key: remote_address, ${daily('', name)}`;
+  const { allowed, change, runPrinted } = await startOperator(
+    define(limit('all'), `key: route, descriptors: [{ ${limit('login')} }]`),
+  );
+  await runPrinted(await change('customer block shop remote_address=192.0.2.1'));
+  expect(await allowed('route=login,remote_address=192.0.2.1', 1)).toBe(0);
+});
+
+test("the console's polls reuse the other replicas' rejections until the page lists them", async () => {
+  const first = await startOperator(NESTED);
+  const second = await startOperator(NESTED, { redisPort: first.redisPort });
+  const list = () => first.console('ListRejections', { domain: 'shop', descriptor: 'user=ann' });
+  const poll = async () =>
+    (await first.console('GetCounters', { target: toTarget('user=ann') })).nextRequests;
+  await expect.poll(list, { timeout: 20_000 }).toMatchObject({ replicas: 2 });
+  await second.allowed('user=ann,model=a', 6);
+  expect(await poll()).toHaveLength(1);
+  await list();
+  expect(await poll()).toHaveLength(2);
+});
+
+test('the printed lift resets the counter only if it is at its limit', async () => {
+  const { allowed, change, runPrinted } = await startOperator(
+    define(`key: user, ${daily('block_for: 1h')}`),
+  );
+  await allowed('user=ann', 6);
+  expect(await change('override set shop user=ann --limit 4')).toContain('--reset');
+  await change('override set shop user=ann --limit 20');
+  expect(await runPrinted(await change('override set shop user=ann --limit 20'))).not.toContain(
+    'warning',
+  );
+  expect(await allowed('user=ann', 1)).toBe(1);
+});
+
+test('a dry run says that it cannot read the count', async () => {
+  const redis = await startOwnRedis();
+  const { change } = await startOperator(NESTED, { redisPort: redis.port });
+  await redis.stop();
+  expect(await change('override set shop user=ann --limit 9 --dry-run')).toContain(
+    'warning: cannot tell whether the client would be rejected',
+  );
+});
+
 test('a verdict finds the longer descriptor that another replica has rejected', async () => {
   const first = await startOperator(NESTED);
   const second = await startOperator(NESTED, { redisPort: first.redisPort });
   await second.allowed('user=ann,model=a', 6);
+  const ask = () => callAs(first.url, {}, 'GetCounters', { target: toTarget('user=ann') });
   await expect
-    .poll(
-      async () =>
-        (await first.console('GetCounters', { target: toTarget('user=ann') })).nextRequests,
-      { timeout: 20_000 },
-    )
+    .poll(async () => (await ask()).nextRequests, { timeout: 20_000 })
     .toMatchObject([
       { outcome: 'allowed' },
       { descriptor: 'user=ann,model=a', outcome: 'rejected' },
