@@ -57,18 +57,17 @@ export async function explainVerdict(
 ): Promise<VerdictResult> {
   const reads = new Reads(live);
   const decisions = await decideNextRequests(query, live, reads).catch(() => []);
-  const sources = { ...live, store: reads, requestLimits: reads };
-  const result = await explainDescriptor(query.domain, text, 'text', sources, decisions[0]);
+  const sources = { ...live, store: reads, requestLimits: reads, decided: decisions[0] };
+  const result = await explainDescriptor(query.domain, text, 'text', sources);
   return { ...result, decisions };
 }
 
-/** `text` is `key=value,key=value`. The descriptor is decided unless `decided` has it. */
+/** `text` is `key=value,key=value`. The descriptor is decided unless `deps.decided` has it. */
 export async function explainDescriptor(
   domain: string,
   text: string,
   format: ExplainFormat,
-  deps: CounterSources,
-  decided: readonly NextRequest[] = [],
+  deps: CounterSources & { readonly decided?: readonly NextRequest[] | undefined },
 ): Promise<TextResult> {
   const { overrides, requestLimits, isGlobalShadowMode } = deps;
   const { current } = deps.rules;
@@ -106,7 +105,7 @@ export async function explainDescriptor(
   const [counts, requestLimitCounts, { cause }] = await Promise.all([
     read(found.fromFile),
     read(found.areRequestLimitsIgnored ? [] : found.fromRequests),
-    decided.find(({ entries }) => isSameDescriptor(entries, descriptor.entries)) ??
+    deps.decided?.find(({ entries }) => isSameDescriptor(entries, descriptor.entries)) ??
       decide(rules, descriptor, { ...deps, store: new ReadOnlyStore(new Reads(deps)) }),
   ]);
   if (format === 'json') {
