@@ -161,12 +161,12 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       await envoy.statuses(29, '/', { 'x-user-id': 'ann' });
       expect(await compare('Rejected', 429)).toContain('5/day');
       const raise = await change('Override limit');
-      expect(raise).toMatchObject({ isGreen: true, preview: expect.stringContaining('35/day') });
-      expect(await compare('Allowed', 200)).toContain('4 left');
+      expect(raise).toMatchObject({ isGreen: true, preview: expect.stringContaining('60/day') });
+      expect(await compare('Allowed', 200)).toContain('29 left');
       expect((await change('Block')).isGreen).toBe(false);
       await compare('Blocked', 429);
       expect((await change('Unblock')).isGreen).toBe(true);
-      expect(await compare('Allowed', 200)).toContain('3 left');
+      expect(await compare('Allowed', 200)).toContain('28 left');
     });
 
     test("gives a token bucket's wait for the next token", async () => {

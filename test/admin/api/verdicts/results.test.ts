@@ -37,6 +37,13 @@ test.each([
   expect(await allowed('user=ann', 1)).toBe(1);
 });
 
+test('a flood of retries earns little extra room in the suggestion', async () => {
+  const { allowed, console } = await startOperator(define(`key: user, ${daily()}`));
+  await allowed('user=ann@5000', 1);
+  const { counters } = await console('GetCounters', { target: toTarget('user=ann') });
+  expect(counters[0]?.['suggestedLimit']).toBe('5060/day');
+});
+
 test('the wait ignores a limit that has one hit left, because a rejection does not charge it', async () => {
   const { allowed, console } = await startOperator(
     define(
