@@ -126,7 +126,8 @@ export class ReadOnlyStore {
     const refunded = this.#refunds.get(`${id},${charge.key}`) ?? 0;
     if (isRefund) this.#refunds.set(`${id},${charge.key}`, refunded + hits);
     if (meter?.algorithm === 'token_bucket') {
-      const level = Math.min(read.resetMs * meter.requests, read.before * lengthMs);
+      // The time until the bucket is empty gives its exact level, unless it does not drain.
+      const level = Math.min(read.resetMs * meter.requests || Infinity, read.before * lengthMs);
       chargeLevel(charge, Math.max(0, level - refunded * lengthMs), shouldApply);
       return;
     }
