@@ -41,7 +41,13 @@ test('applies an override on all replicas, including new ones and during a Redis
   expect([await first.check('eve'), await second.check('eve')]).toEqual([200, 429]);
   expect(
     await first.override('set', 'shop', 'user=eve', '--limit', '3/day', ...AUDIT_ARGS),
-  ).toEqual([0, 'user: 3/day instead of 1/day', EVERYWHERE, ENDS]);
+  ).toEqual([
+    0,
+    'user: 3/day instead of 1/day',
+    expect.stringMatching(/^user: 2 of 3 already used, .* --hits 1 --quota-only /),
+    EVERYWHERE,
+    ENDS,
+  ]);
   const listed = () => second.override('list', 'shop');
   const isThere = ([, line = '']: readonly unknown[]): boolean => String(line).includes('eve');
   expect(await until(listed, isThere)).toEqual([
