@@ -1,4 +1,4 @@
-/** A cheaper test is backlog.test.ts. */
+/** A cheaper test is backlog.serial.test.ts. */
 import { test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { sendThroughPauses } from './backlog.ts';

@@ -1,4 +1,4 @@
-/** backlog.extended.test.ts has more pauses. */
+/** Other load would make calls time out outside the pause. backlog.extended.test.ts has more pauses. */
 import { test } from 'vitest';
 import { describeWithEnvoy } from '../../support/programs.ts';
 import { sendThroughPauses } from './backlog.ts';
