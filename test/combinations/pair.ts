@@ -7,6 +7,7 @@ import { until } from '../support/waiting.ts';
 import {
   type CustomerLimit,
   type Dated,
+  type Forgiven,
   formatEntries,
   type LimitsFile,
   type OperatorState,
@@ -74,14 +75,20 @@ export class ReplicaPair {
     domain: string,
     before: OperatorState,
     { mode, overrides, customers }: OperatorState,
-  ): Promise<void> {
+  ): Promise<Forgiven[]> {
+    const forgiven: Forgiven[] = [];
     if (before.mode !== null || before.overrides.length > 0) {
       await this.#write(index, 'ClearOverrides', { target: { domain }, all: true });
     }
     if (mode !== null) await this.#setOverride(index, { target: { domain }, mode });
     for (const { target, effect } of overrides) {
       const change = 'limit' in effect ? { limit: String(effect.limit) } : effect;
-      await this.#setOverride(index, { target: { domain, ...target }, ...change });
+      const reply = await this.#setOverride(index, { target: { domain, ...target }, ...change });
+      const entries = target.entries ?? [];
+      for (const [, hits] of JSON.stringify(reply).matchAll(
+        /(\d+) rejected hits? no longer count/g,
+      ))
+        forgiven.push({ entries, hits: Number(hits) });
     }
     // The earlier records are removed first, because an update keeps the fields that it does not name.
     for (const limits of [
@@ -92,6 +99,7 @@ export class ReplicaPair {
     ]) {
       if (limits.length > 0) await this.#setCustomerLimits(index, domain, new Map(limits));
     }
+    return forgiven;
   }
 
   /** Writes a marker behind all earlier changes. Replicas receive changes in order, so `awaitChanges` can wait for it. */
@@ -129,9 +137,9 @@ export class ReplicaPair {
     await replica?.stop();
   }
 
-  async #setOverride(index: 0 | 1, override: object): Promise<void> {
+  #setOverride(index: 0 | 1, override: object): Promise<unknown> {
     const request = { override: { ...override, ...AUTHOR }, lasts: `${OVERRIDE_SECONDS}s` };
-    await this.#repeatIfUnavailable(() => this.replica(index).admin('SetOverride', request));
+    return this.#repeatIfUnavailable(() => this.replica(index).admin('SetOverride', request));
   }
 
   async #setCustomerLimits(

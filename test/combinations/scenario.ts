@@ -86,7 +86,9 @@ export class Scenario {
     const [before, { domain }] = [this.#oracle.operator, this.#domain.file];
     this.note(() => `operators replace ${JSON.stringify(before)}`);
     this.#oracle.operator = state;
-    await this.#pair.changeOperatorState(random.pick([0, 1]), domain, before, state);
+    const index = random.pick([0, 1]);
+    for (const forgiven of await this.#pair.changeOperatorState(index, domain, before, state))
+      this.#oracle.observeForgiven(forgiven);
   }
 
   async sendCalls(count: number): Promise<void> {
