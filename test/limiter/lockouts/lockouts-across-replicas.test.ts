@@ -39,7 +39,7 @@ test('a lockout is shown everywhere, survives a credit, and is lifted by a reset
   expect(await counter('get', 'shop', 'user=ann')).toMatch(/BLOCKED FOR\n.* \d+ days$/);
 
   expect(await change('credit', '--hits', '100')).toMatch(
-    /0 of 2 used .*, still locked out for \d+ days/,
+    /0 of 2 used .*user=ann is still locked out for \d+ days/s,
   );
   expect(await change('reset', '--dry-run')).toContain('lockout lifted\nnothing was changed');
   expect(await a.counters('user=ann')).toMatchObject([
