@@ -1,4 +1,5 @@
 /** An error or warning in a limits file. Problems are returned, not thrown, so that one run can report all of them. */
+import { compareText } from '../core/text/compare-text.ts';
 
 /** An error prevents the file from loading. A warning marks a line that has no effect or a surprising one. */
 export type Severity = 'error' | 'warning';
@@ -68,9 +69,4 @@ export function sortByPosition(problems: readonly Problem[]): Problem[] {
   return [...problems].sort(
     (a, b) => compareText(a.file, b.file) || a.line - b.line || a.column - b.column,
   );
-}
-
-/** Compares by UTF-16 code unit, which does not depend on the locale. */
-export function compareText(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }

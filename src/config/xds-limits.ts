@@ -11,6 +11,7 @@
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { anyPack } from '@bufbuild/protobuf/wkt';
 import { getErrorMessage } from '../core/error-text.ts';
+import { compareText } from '../core/text/compare-text.ts';
 import {
   type DiscoveryResponse,
   DiscoveryResponseSchema,
@@ -23,7 +24,7 @@ import type { FileOutcome } from './check-limits.ts';
 import { type DomainDeclaration, findCrossFileProblems } from './cross-file-checks.ts';
 import { fingerprint } from './files/fingerprint.ts';
 import type { ParsedLimits } from './parsed-limits.ts';
-import { compareText, createFileProblem, isError, type Problem } from './problem.ts';
+import { createFileProblem, isError, type Problem } from './problem.ts';
 import {
   formatAsLimitsFile,
   type ParsedResource,

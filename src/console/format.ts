@@ -48,11 +48,14 @@ export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** Capitalizes an API message and adds a period. A leading name, such as `weir-0:`, keeps its letter case. */
+/** Capitalizes an API message. A leading name, such as `weir-0:`, keeps its letter case. */
+export function capitalizeMessage(text: string): string {
+  return /^(?:an|the|no|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text;
+}
+
+/** Capitalizes an API message and adds a period. */
 export function toSentence(text: string): string {
-  return (
-    /^(?:an|the|no|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text
-  ).replace(/(?<![.?])$/, '.');
+  return capitalizeMessage(text).replace(/(?<![.?])$/, '.');
 }
 
 /** Converts the RFC 3339 times in the API's text to the browser's time zone. */

@@ -10,8 +10,9 @@ import {
 import { OperationError } from '../../core/operation-error.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
+import { NodeKind } from '../../core/rules/node-kind.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
-import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
 import { isExemptingRule } from '../../core/verdict/lifting-rules.ts';
 import { quoteForShell } from '../../core/visible-text.ts';

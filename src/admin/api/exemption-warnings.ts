@@ -4,6 +4,7 @@ import { listAddressEntries, listAddressForms } from '../../core/envoy-addresses
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { parseNetwork } from '../../core/rules/networks.ts';
+import { NodeKind } from '../../core/rules/node-kind.ts';
 import {
   applyLimitChange,
   findBlockedValue,
@@ -12,7 +13,7 @@ import {
 } from '../../core/rules/overridden-limits.ts';
 import type { Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { findCompanionRules, liftsLimit } from '../../core/verdict/lifting-rules.ts';
 import type { Override } from '../../customers/overrides/override-set.ts';
 import type { CustomerChange } from '../../customers/records/customer-change.ts';

@@ -5,12 +5,12 @@
 
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import { extractCostEntry } from '../../core/rules/cost-entry.ts';
-import { type Explanation, explainMatch } from '../../core/rules/explain.ts';
+import { type Explanation, explainMatch } from '../../core/rules/explain/explain.ts';
 import {
   explanationToJson,
   formatExplanation,
   formatKnownDomains,
-} from '../../core/rules/explanation-lines.ts';
+} from '../../core/rules/explain/explanation-lines.ts';
 import { formatRuleLimit } from '../../core/rules/format-rule-limit.ts';
 import { formatLimitName } from '../../core/rules/limit-name.ts';
 import { describeInvalidDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';

@@ -3,7 +3,8 @@
  * one line.
  */
 import { listPathNodes } from '../../core/rules/node-compiler.ts';
-import { buildCompositeKey, NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import { NodeKind } from '../../core/rules/node-kind.ts';
+import { buildCompositeKey, type RuleNode } from '../../core/rules/rule-node.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { UNIT_NAMES } from '../../core/rules/unit.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';

@@ -2,9 +2,10 @@
 import { findNearestKeys } from '../../core/nearest-keys.ts';
 import { extractCostEntry } from '../../core/rules/cost-entry.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { NodeKind } from '../../core/rules/node-kind.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { compileWildcard } from '../../core/rules/wildcard.ts';
 import { stripSlotToken } from '../../limiter/in-flight.ts';
 import { formatEntries, type PredictedEntry } from './actions.ts';

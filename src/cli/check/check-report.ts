@@ -10,7 +10,7 @@ import {
   type Problem,
   sortByPosition,
 } from '../../config/problem.ts';
-import { pluralize } from '../output/output.ts';
+import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { type Allowances, LIMITS_CODE } from './allowances.ts';
 import { formatRoutes, wrap } from './route-table.ts';
 
@@ -85,12 +85,12 @@ export function formatResult(review: Review, isQuiet: boolean): string[] {
 function formatSummary(review: Review): string {
   const { contents, problems, allowed, ruleCount, leasedCount, testCount, routes } = review;
   const errors = problems.filter(isError).length;
-  const files = pluralize(contents.files.length, 'file');
-  const rules = `${pluralize(ruleCount, 'rule')}${leasedCount === 0 ? '' : ` (${leasedCount} leased)`}`;
-  const tests = testCount === null ? '' : `, ${pluralize(testCount, 'test')}`;
-  const routeCount = routes === undefined ? '' : `, ${pluralize(routes.length, 'route')}`;
-  const accepted = allowed.length === 0 ? '' : `, ${allowed.length} allowed`;
-  return `${files}, ${rules}${tests}${routeCount}: ${pluralize(errors, 'error')}, ${pluralize(problems.length - errors, 'warning')}${accepted}`;
+  const files = formatCount(contents.files.length, 'file');
+  const rules = `${formatCount(ruleCount, 'rule')}${leasedCount === 0 ? '' : ` (${formatInteger(leasedCount)} leased)`}`;
+  const tests = testCount === null ? '' : `, ${formatCount(testCount, 'test')}`;
+  const routeCount = routes === undefined ? '' : `, ${formatCount(routes.length, 'route')}`;
+  const accepted = allowed.length === 0 ? '' : `, ${formatInteger(allowed.length)} allowed`;
+  return `${files}, ${rules}${tests}${routeCount}: ${formatCount(errors, 'error')}, ${formatCount(problems.length - errors, 'warning')}${accepted}`;
 }
 
 function toJsonProblems(problems: readonly Problem[]): object[] {

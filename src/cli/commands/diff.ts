@@ -17,7 +17,7 @@ import { type Context, defineCommand, type OptionValues } from '../command.ts';
 import { type CustomerComparison, compareCustomers } from '../customers/compare-customers.ts';
 import { CommandError, ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, FILE_OPTIONS, rejectOptions } from '../options.ts';
-import { type Output, pluralize, printJson, printLines } from '../output/output.ts';
+import { type Output, printJson, printLines } from '../output/output.ts';
 import type { Edit, EditPrediction } from '../prediction/predict-edit.ts';
 import { checkMaxRejected, formatHistory, formatPrediction } from '../prediction/report.ts';
 import { readLimits } from './check.ts';
@@ -251,7 +251,7 @@ function compilePaths(
     }
     for (const problem of sortByPosition(errors))
       output.printError(formatProblem(manifests.relocate(problem)));
-    failures.push(`cannot compare: ${path} has ${pluralize(errors.length, 'error')}`);
+    failures.push(`cannot compare: ${path} has ${formatCount(errors.length, 'error')}`);
     return [];
   });
   if (failures.length > 0) throw new CommandError(...failures);

@@ -1,12 +1,13 @@
 import type { JsonValue } from '@bufbuild/protobuf';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
+import { formatCount } from '../../core/format-count.ts';
 import { fetchPages } from '../../core/pages.ts';
 import type { Lockout } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { type Connection, connectService, getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand } from '../command.ts';
 import { ExitCode, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, CHANGE_OPTIONS, DESCRIPTOR, DOMAIN, parseInteger } from '../options.ts';
-import { pluralize, printJson, printLines } from '../output/output.ts';
+import { printJson, printLines } from '../output/output.ts';
 import { formatTable } from '../output/table.ts';
 import { buildTarget, formatTimeLeft } from './counter.ts';
 
@@ -156,5 +157,5 @@ function describeKept({ descriptor, rule, displayName, used, capacity }: Lockout
 }
 
 function describeSkipped(count: number): string {
-  return `skipped ${pluralize(count, 'lockout')} whose values are too long or are not UTF-8: name each descriptor instead`;
+  return `skipped ${formatCount(count, 'lockout')} whose values are too long or are not UTF-8: name each descriptor instead`;
 }

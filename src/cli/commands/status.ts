@@ -1,5 +1,6 @@
 import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatExemptShare } from '../../core/exempt-share.ts';
+import { formatCount } from '../../core/format-count.ts';
 import { formatRoughDuration } from '../../core/rough-duration.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
 import type { GetStatusResponse, Notice, Replica } from '../../gen/weir/admin/v1/admin_pb.ts';
@@ -7,7 +8,7 @@ import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { defineCommand, type OptionValues } from '../command.ts';
 import { ExitCode } from '../errors.ts';
 import { ADMIN_OPTIONS } from '../options.ts';
-import { formatRate, pluralize, printJson, printLines } from '../output/output.ts';
+import { formatRate, printJson, printLines } from '../output/output.ts';
 import { formatTable } from '../output/table.ts';
 
 export const statusCommand = defineCommand({
@@ -32,12 +33,12 @@ export function formatStatus(
 ): string[] {
   const sum = (field: 'requestsPerSecond' | 'refusedPerSecond'): string =>
     formatRate(replicas.reduce((total, replica) => total + replica[field], 0));
-  const ruleSets = pluralize(new Set(replicas.map(({ ruleSet }) => ruleSet)).size, 'rule set');
+  const ruleSets = formatCount(new Set(replicas.map(({ ruleSet }) => ruleSet)).size, 'rule set');
   const rates = `${sum('requestsPerSecond')} requests/s, ${sum('refusedPerSecond')} rejected/s${formatExemptShare(replicas)}`;
   const numeric = ['>UPTIME', '>REQUESTS/S', '>REJECTED/S', '>REDIS', '>DEGRADED'];
   const headers = ['REPLICA', 'ROLE', 'VERSION', 'RULE SET', ...numeric];
   return [
-    `${fleet && `${fleet}: `}${pluralize(replicas.length, 'replica')}, ${ruleSets}, ${rates}`,
+    `${fleet && `${fleet}: `}${formatCount(replicas.length, 'replica')}, ${ruleSets}, ${rates}`,
     ...notices.flatMap((notice) => [
       `! ${formatNotice(notice)}`,
       ...formatCommands(notice, 'To restore service', connection),
@@ -92,7 +93,7 @@ function formatClusterCalls(replicas: readonly Replica[]): string[] {
     counts.set(text, (counts.get(text) ?? 0) + 1);
   }
   const lines = [...counts].map(
-    ([text, count]) => `Redis Cluster (${pluralize(count, 'Weir replica')}): ${text}`,
+    ([text, count]) => `Redis Cluster (${formatCount(count, 'Weir replica')}): ${text}`,
   );
   return lines.length === 0 ? [] : ['', ...lines];
 }

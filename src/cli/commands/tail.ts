@@ -1,5 +1,6 @@
 import type { JsonValue } from '@bufbuild/protobuf';
 import { timestampDate } from '@bufbuild/protobuf/wkt';
+import { formatCount } from '../../core/format-count.ts';
 import { formatTarget, getLimitName, isUncounted } from '../../core/rules/limit-name.ts';
 import type { Counter, Decision, TailResponse } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { pause } from '../../runtime/waits.ts';
@@ -7,7 +8,7 @@ import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import { type Context, defineCommand } from '../command.ts';
 import { ExitCode, ignoreInterrupt, UsageError } from '../errors.ts';
 import { ADMIN_OPTIONS, DESCRIPTOR, requireDescriptor } from '../options.ts';
-import { type Output, pluralize, printLines } from '../output/output.ts';
+import { type Output, printLines } from '../output/output.ts';
 
 const POLL_MS = 500;
 /** The command prints a hint after this long without a match, because the filter may have a typo. */
@@ -122,7 +123,7 @@ class TailLosses {
     const { printError } = this.#output;
     if (this.#dropped > 0) {
       printError(
-        `${pluralize(this.#dropped, 'line')} dropped. Raise --rate, or filter by a descriptor or --over.`,
+        `${formatCount(this.#dropped, 'line')} dropped. Raise --rate, or filter by a descriptor or --over.`,
       );
     }
     for (const gap of this.#gaps) printError(`Lines may be missing: ${gap}`);

@@ -5,20 +5,14 @@
 
 import type { JsonValue } from '@bufbuild/protobuf';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
+import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { fetchPages } from '../../core/pages.ts';
 import { formatCsvRow } from '../../customers/csv/csv-row.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
 import type { Context, OptionValues } from '../command.ts';
 import { CommandError, ExitCode } from '../errors.ts';
 import type { ADMIN_OPTIONS, CHANGE_OPTIONS } from '../options.ts';
-import {
-  listEffects,
-  pluralize,
-  printJson,
-  printLines,
-  printPage,
-  printWarnings,
-} from '../output/output.ts';
+import { listEffects, printJson, printLines, printPage, printWarnings } from '../output/output.ts';
 import { formatImportDetails } from './format.ts';
 import type { ImportOptions } from './import-table.ts';
 
@@ -92,7 +86,7 @@ export async function importCustomerLimits(
     return ExitCode.OK;
   }
   output.print(
-    `${pluralize(rows, 'limit')}: ${added} new, ${changed} changed, ${unchanged} unchanged, ${removed} removed`,
+    `${formatCount(rows, 'limit')}: ${formatInteger(added)} new, ${formatInteger(changed)} changed, ${formatInteger(unchanged)} unchanged, ${formatInteger(removed)} removed`,
   );
   const { domain, replace, dryRun } = options;
   printLines(
@@ -100,6 +94,8 @@ export async function importCustomerLimits(
     output,
   );
   if (!dryRun && !replace && kept > 0)
-    output.print(`kept ${pluralize(kept, 'limit')} not in the file: use --replace to remove them`);
+    output.print(
+      `kept ${formatCount(kept, 'limit')} not in the file: use --replace to remove them`,
+    );
   return ExitCode.OK;
 }

@@ -19,8 +19,8 @@ const HIGHLIGHTS: readonly (readonly [RegExp, keyof typeof ANSI_CODES])[] = [
   [/^\S+:(?:\d+:\d+)? (?:\S+ )?warning:/, 'yellow'],
   [/^\S+:\d+:\d+ note:/, 'dim'],
   [/^[^\s:]+:\d+:\d+(?= )/, 'red'],
-  [/(?<=: )0 errors(?=, \d+ warning)/, 'green'],
-  [/(?<=: )\d+ errors?(?=, \d+ warning)/, 'red'],
+  [/(?<=: )0 errors(?=, [\d,]+ warning)/, 'green'],
+  [/(?<=: )[\d,]+ errors?(?=, [\d,]+ warning)/, 'red'],
   [/^nothing was changed$/, 'yellow'],
   // Table headers, help headings and the `effective limit` line of `weir explain`.
   [

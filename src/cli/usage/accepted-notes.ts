@@ -1,8 +1,9 @@
 /** `weir usage --accept`: which notes pass `--strict`, and up to how many hits. */
+
+import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { USAGE_NOTES, type UsageNote } from '../../core/usage-notes.ts';
 import type { UsageSummary } from '../../customers/csv/usage-table.ts';
 import { UsageError } from '../errors.ts';
-import { pluralize } from '../output/output.ts';
 
 /** The most hits that each note may concern. Infinity also accepts an unknown number. */
 export type AcceptedNotes = ReadonlyMap<string, number>;
@@ -41,9 +42,12 @@ export function explainStrictFailure(
   const failures = summary.listNotes().flatMap((note) => {
     const [hits, bound] = [summary.countHits(note), accepted.get(note)];
     if (bound !== undefined && hits <= bound) return [];
-    const size = hits === Infinity ? 'an unknown number of hits' : pluralize(hits, 'hit');
+    const size = hits === Infinity ? 'an unknown number of hits' : formatCount(hits, 'hit');
     return {
-      cause: bound === undefined ? note : `${note} (${size}, but at most ${bound} are accepted)`,
+      cause:
+        bound === undefined
+          ? note
+          : `${note} (${size}, but at most ${formatInteger(bound)} are accepted)`,
       option: hits === Infinity ? note : `${note}=${hits}`,
     };
   });

@@ -3,6 +3,7 @@
  * dropped. CSV and JSON are streamed.
  */
 import type { JsonValue } from '@bufbuild/protobuf';
+import { formatCount } from '../../core/format-count.ts';
 import { fetchPages } from '../../core/pages.ts';
 import { explainUsageNote } from '../../core/usage-notes.ts';
 import {
@@ -17,7 +18,7 @@ import { type Usage, UsageService } from '../../gen/weir/admin/v1/usage_pb.ts';
 import { type Connection, connectService, getReceivedJson } from '../admin-client.ts';
 import type { Context } from '../command.ts';
 import { printCsv } from '../output/csv-writer.ts';
-import { pluralize, printLines, printPage } from '../output/output.ts';
+import { printLines, printPage } from '../output/output.ts';
 import { withProgress } from '../output/progress.ts';
 import { formatTable } from '../output/table.ts';
 import { type AcceptedNotes, explainStrictFailure } from './accepted-notes.ts';
@@ -77,7 +78,7 @@ export async function printUsage(
       }));
       report('');
       await printer.addPage(rows, added.keys);
-      report(`listed ${pluralize(summary.total, 'row')}`);
+      report(`listed ${formatCount(summary.total, 'row')}`);
     }
   });
   await printer.finish(summary.total, [...summary.notes], allGaps);
@@ -98,7 +99,7 @@ function listWarnings(summary: UsageSummary, query: UsageQuery): string[] {
     .map((note) => `note ${note} (${summary.formatExtent(note)}): ${explainUsageNote(note)}`);
   if (skipped > 0)
     lines.push(
-      `skipped ${pluralize(skipped, 'counter')} with a value that is too long or is not UTF-8`,
+      `skipped ${formatCount(skipped, 'counter')} with a value that is too long or is not UTF-8`,
     );
   const isCurrent = query.periodsAgo === 0 && query.month === '';
   const hint = isCurrent ? '' : '. Weir starts keeping periods when you set keep_periods';

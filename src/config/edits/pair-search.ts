@@ -2,7 +2,9 @@
  * Searches for a request for every pair of an old and a new descriptor that one request can reach. The rules' own samples
  * miss some pairs: two wildcards can overlap in part, and a sample can match an earlier rule by chance.
  */
-import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+
+import { NodeKind } from '../../core/rules/node-kind.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
 import { liftsOthers } from './lifted-limits.ts';
 import type { SampleMatcher } from './sample-matcher.ts';

@@ -1,9 +1,10 @@
 /** Matches sample requests against one version of a domain. */
 import { type DescriptorConfig, listLimits } from '../../core/rules/limits-file.ts';
 import { listPathNodes } from '../../core/rules/node-compiler.ts';
+import { NodeKind } from '../../core/rules/node-kind.ts';
 import { createDescriptor, type Entry } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
-import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { Check } from '../../core/verdict/check.ts';
 import type { CountedLimit } from './compare-counters.ts';
 import type { CompiledDomain, Entries } from './samples.ts';

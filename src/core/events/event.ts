@@ -2,7 +2,9 @@
  * Events that replicas record for operators. `audit` events are changes made by an operator or by the service. `abuse`
  * events identify clients that keep exceeding a limit.
  */
+
 import type { HybridTime } from '../hlc/hybrid-time.ts';
+import { compareText } from '../text/compare-text.ts';
 
 /** Each kind has its own Redis stream, so that a flood of abuse events cannot evict audit events. */
 export const EVENT_KINDS = ['audit', 'abuse'] as const;
@@ -95,8 +97,4 @@ export function compareEvents(a: RecordedEvent, b: RecordedEvent): number {
     compareText(a.kind, b.kind) ||
     a.sequence - b.sequence
   );
-}
-
-function compareText(a: string, b: string): number {
-  return a === b ? 0 : a < b ? -1 : 1;
 }

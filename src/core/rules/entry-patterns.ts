@@ -1,7 +1,8 @@
 /** Matches descriptors as a removed rule did. */
 import type { EntryPattern } from '../limits-edit.ts';
+import { NodeKind } from './node-kind.ts';
 import type { Entry } from './request.ts';
-import { classifyNode, NodeKind, type NodeSpec, RuleNode } from './rule-node.ts';
+import { classifyNode, type NodeSpec, RuleNode } from './rule-node.ts';
 
 export function compilePatterns(
   patterns: readonly EntryPattern[],

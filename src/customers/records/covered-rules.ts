@@ -1,7 +1,8 @@
 /** Finds the limits that one customer's record covers through `customer_key`. The request path does not use this. */
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import { NodeKind } from '../../core/rules/node-kind.ts';
 import type { Entry } from '../../core/rules/request.ts';
-import { NodeKind, type RuleNode } from '../../core/rules/rule-node.ts';
+import type { RuleNode } from '../../core/rules/rule-node.ts';
 import type { CustomerRule } from './customer-record.ts';
 
 /**

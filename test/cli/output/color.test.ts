@@ -14,6 +14,8 @@ test.each([
   ['12:00:00.000  over_limit  shop user=ok', '12:00:00.000  <31>over_limit<0>  shop user=ok'],
   ['a.yaml:3:5 descriptors[0] warning: unused', '<33>a.yaml:3:5 descriptors[0] warning:<0> unused'],
   ['a.yaml:3:5 descriptors[0] invalid', '<31>a.yaml:3:5<0> descriptors[0] invalid'],
+  ['1 file: 1,200 errors, 1,000 warnings', '1 file: <31>1,200 errors<0>, 1,000 warnings'],
+  ['1 file: 0 errors, 1,000 warnings', '1 file: <32>0 errors<0>, 1,000 warnings'],
   ['1 file, 2 rules: 10 errors, 0 warnings', '1 file, 2 rules: <31>10 errors<0>, 0 warnings'],
   ['REPLICA  RULE SET  REQUESTS/S', '<1>REPLICA  RULE SET  REQUESTS/S<0>'],
   ['user=ann: 5/day', 'user=ann: 5/day'],

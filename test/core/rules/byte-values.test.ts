@@ -1,7 +1,7 @@
 /** Values of a request that are not UTF-8 (see `Entry.bytes`). */
 import { describe, expect, it } from 'vitest';
 import type { RuleStats } from '../../../src/core/counting/rule-stats.ts';
-import { explainMatch } from '../../../src/core/rules/explain.ts';
+import { explainMatch } from '../../../src/core/rules/explain/explain.ts';
 import {
   createExactKeyFormat,
   createReferenceKeyFormat,

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { formatRuleLines } from '../../../src/admin/inspect/rule-lines.ts';
 import type { RuleStats } from '../../../src/core/counting/rule-stats.ts';
-import { explainMatch } from '../../../src/core/rules/explain.ts';
+import { explainMatch } from '../../../src/core/rules/explain/explain.ts';
 import { compileDomain, type TestDescriptor, testDescriptor } from '../../support/rules.ts';
 import { match } from './match.ts';
 

@@ -2,10 +2,11 @@
 import { createInvalidError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
 import { listPathNodes } from '../../../core/rules/node-compiler.ts';
+import { NodeKind } from '../../../core/rules/node-kind.ts';
 import { hasLimitName } from '../../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../../core/rules/parse-descriptor.ts';
 import { createDescriptor, type Entry } from '../../../core/rules/request.ts';
-import { NodeKind, type RuleNode } from '../../../core/rules/rule-node.ts';
+import type { RuleNode } from '../../../core/rules/rule-node.ts';
 import { escapeInvisible } from '../../../core/visible-text.ts';
 import { findCoveredRules } from '../../../customers/records/covered-rules.ts';
 import { findCustomerEntry } from '../../../customers/records/customer-record.ts';

@@ -3,13 +3,14 @@
  * explanation cannot differ from the real match.
  */
 
-import { findCompanionRules } from '../verdict/lifting-rules.ts';
-import { extractCostEntry } from './cost-entry.ts';
-import type { DomainRules } from './domain-rules.ts';
+import { findCompanionRules } from '../../verdict/lifting-rules.ts';
+import { extractCostEntry } from '../cost-entry.ts';
+import type { DomainRules } from '../domain-rules.ts';
+import { NodeKind } from '../node-kind.ts';
+import { type Descriptor, type Entry, getPrintableValue } from '../request.ts';
+import type { Rule } from '../rule.ts';
+import { buildCompositeKey, type RuleNode } from '../rule-node.ts';
 import { type CostTreatment, explainCosts } from './explain-costs.ts';
-import { type Descriptor, type Entry, getPrintableValue } from './request.ts';
-import type { Rule } from './rule.ts';
-import { buildCompositeKey, NodeKind, type RuleNode } from './rule-node.ts';
 
 export interface ExplainedLevel {
   /** The request's entry, as `key=value`. */

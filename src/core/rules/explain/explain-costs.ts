@@ -1,6 +1,6 @@
 /** Explains how a descriptor's explicit costs are treated, and why, for `weir explain`. */
-import type { CostDeclaration, Descriptor } from './request.ts';
-import type { Rule } from './rule.ts';
+import type { CostDeclaration, Descriptor } from '../request.ts';
+import type { Rule } from '../rule.ts';
 
 export interface CostTreatment {
   /** Null if that is inferred, and only a running replica can tell. */

@@ -1,15 +1,15 @@
 /** Formats how a descriptor was matched, as text or JSON, for `weir explain` and a replica's APIs. */
 
-import { liftsLimit } from '../verdict/lifting-rules.ts';
-import type { DomainRules } from './domain-rules.ts';
+import { liftsLimit } from '../../verdict/lifting-rules.ts';
+import type { DomainRules } from '../domain-rules.ts';
+import { isValidName, NAME_BYTES_MAX } from '../leased/bounds.ts';
+import { toLeasedQuota } from '../leased/quota.ts';
+import { formatLimitName } from '../limit-name.ts';
+import type { Rule } from '../rule.ts';
+import { formatUnit, UNIT_NAMES } from '../unit.ts';
+import { isConcurrencyWindow } from '../window.ts';
 import type { ExplainedLimit, Explanation } from './explain.ts';
 import { formatCostTreatment } from './explain-costs.ts';
-import { isValidName, NAME_BYTES_MAX } from './leased/bounds.ts';
-import { toLeasedQuota } from './leased/quota.ts';
-import { formatLimitName } from './limit-name.ts';
-import type { Rule } from './rule.ts';
-import { formatUnit, UNIT_NAMES } from './unit.ts';
-import { isConcurrencyWindow } from './window.ts';
 
 /** This many names are enough to spot a typo. */
 const LISTED_DOMAINS_MAX = 10;
