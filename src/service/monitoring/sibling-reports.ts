@@ -1,6 +1,7 @@
 /** Tells the operator when replicas cannot exchange their hits, which lets clients exceed their limits in a Redis outage. */
 import { LogThrottle } from '../../core/log-throttle.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
+import { formatHostPort } from '../../core/socket-address.ts';
 import type { SiblingFailure } from '../../counters/siblings/siblings.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -32,7 +33,7 @@ export function describeUnreachable(failures: readonly SiblingFailure[]): Servic
 }
 
 function formatAddress({ contact: { host, port } }: SiblingFailure): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  return formatHostPort(host, port);
 }
 
 function describeFix({ contact, isRefused }: SiblingFailure): string {
