@@ -12,12 +12,12 @@ import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { type Network, parseNetwork } from '../../core/rules/networks.ts';
 import { NodeKind } from '../../core/rules/node-kind.ts';
 import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
+import type { Entries } from '../../core/rules/request.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
 import { isExemptingRule } from '../../core/verdict/lifting-rules.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
 import { findCoveredRules } from '../../customers/records/covered-rules.ts';
-import type { Entries } from '../../customers/store/customer-limits.ts';
 import { pace } from '../../runtime/pacer.ts';
 import { applyMasks, type FoundDescriptor, type TrafficContext } from './traffic-evidence.ts';
 

@@ -4,6 +4,7 @@
  */
 
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
+import type { Entries } from '../../core/rules/request.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { type MonotonicMs, type WallMs } from '../../core/time.ts';
@@ -16,11 +17,7 @@ import {
   formatCustomerRecord,
 } from '../../customers/records/customer-record.ts';
 import { listTransitions, resolveRecord } from '../../customers/records/record-timeline.ts';
-import {
-  type CustomerLimits,
-  type Entries,
-  PARSED_RECORDS_MAX,
-} from '../../customers/store/customer-limits.ts';
+import { type CustomerLimits, PARSED_RECORDS_MAX } from '../../customers/store/customer-limits.ts';
 import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
 

@@ -11,6 +11,7 @@ import { formatCount } from '../../core/format-count.ts';
 import { fetchPages } from '../../core/pages.ts';
 import type { KeyFormat } from '../../core/rules/key-format.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
+import { readSettings } from '../../settings/read-settings.ts';
 import { type AdminClient, connectAdmin } from '../admin-client.ts';
 import { withLimitsInput } from '../check/limits-input.ts';
 import { type Context, defineCommand, type OptionValues } from '../command.ts';
@@ -182,10 +183,11 @@ async function checkTokenDomains(client: AdminClient, domains: Domains): Promise
   );
 }
 
-function readKeyFormat(env: Context['env']): KeyFormat['name'] {
-  const name = env['KEY_FORMAT']?.toLowerCase() || 'exact';
-  if (name === 'exact' || name === 'reference') return name;
-  throw new UsageError(`invalid KEY_FORMAT '${env['KEY_FORMAT']}': expected exact or reference`);
+/** Reads no other setting, because an invalid one does not affect the comparison. */
+function readKeyFormat({ KEY_FORMAT }: Context['env']): KeyFormat['name'] {
+  const result = readSettings({ KEY_FORMAT });
+  if ('settings' in result) return result.settings.counters.keyFormat;
+  throw new UsageError(`invalid KEY_FORMAT '${KEY_FORMAT}': expected exact or reference`);
 }
 
 function parsePredictionOptions({

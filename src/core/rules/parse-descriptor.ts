@@ -1,5 +1,5 @@
 /** The `key=value,key=value` notation for descriptors. */
-import { createDescriptor, type Descriptor, type Entry } from './request.ts';
+import { createDescriptor, type Descriptor, type Entries, type Entry } from './request.ts';
 
 /**
  * The first `=` of an entry ends its key, and an entry without `=` has an empty value. `\,` and `\\` escape a comma and
@@ -17,7 +17,7 @@ export function parseDescriptor(text: string): Descriptor | null {
 }
 
 /** The inverse of `parseDescriptor`. */
-export function formatDescriptor(entries: readonly Pick<Entry, 'key' | 'value'>[]): string {
+export function formatDescriptor(entries: Entries): string {
   let descriptor = '';
   let separator = '';
   for (const { key, value } of entries) {

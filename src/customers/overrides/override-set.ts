@@ -14,6 +14,7 @@ import {
   type LimitChange,
   type LimitTarget,
 } from '../../core/rules/overridden-limits.ts';
+import type { Entries } from '../../core/rules/request.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
 import type { WriteId } from '../replication/version-vector.ts';
@@ -169,8 +170,6 @@ export function findOverrideBlockedValue({ what: effect }: Pick<Override, 'what'
 export function isBlockOverride({ what: effect }: Pick<Override, 'what'>): boolean {
   return effect.kind !== 'force' && isBlock(effect);
 }
-
-type Entries = NonNullable<LimitTarget['descriptor']>;
 
 export function isSameDescriptor(a: Entries, b: Entries): boolean {
   return (

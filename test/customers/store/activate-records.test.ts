@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { formatDescriptor, parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
+import type { Entries } from '../../../src/core/rules/request.ts';
 import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
 import { activateRecords } from '../../../src/customers/store/activate-records.ts';
 import { compressBucket } from '../../../src/customers/store/compression.ts';
-import { type Entries, PARSED_RECORDS_MAX } from '../../../src/customers/store/customer-limits.ts';
+import { PARSED_RECORDS_MAX } from '../../../src/customers/store/customer-limits.ts';
 import {
   changeRecord,
   createBucket,

@@ -11,6 +11,7 @@ import {
   formatDescriptor,
   parseDescriptor,
 } from '../../../core/rules/parse-descriptor.ts';
+import type { Entries } from '../../../core/rules/request.ts';
 import {
   type ChangeContext,
   type ChangeResult,
@@ -28,7 +29,6 @@ import {
   formatCustomerRecord,
   parseCustomerRecord,
 } from '../../../customers/records/customer-record.ts';
-import type { Entries } from '../../../customers/store/customer-limits.ts';
 import type { CustomerStore } from '../../../customers/store/customer-store.ts';
 import { findDomain } from '../../../limiter/rule-source.ts';
 import type { AdminContext } from '../context.ts';

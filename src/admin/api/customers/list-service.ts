@@ -3,6 +3,7 @@
 import { create } from '@bufbuild/protobuf';
 import { createInvalidError, createPageTokenError } from '../../../core/operation-error.ts';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import type { Entries } from '../../../core/rules/request.ts';
 import {
   findCustomerRules,
   findIneffectiveParts,
@@ -10,7 +11,7 @@ import {
 } from '../../../customers/records/customer-change.ts';
 import type { CustomerRecord } from '../../../customers/records/customer-record.ts';
 import { resolveRecord, toVisibleText } from '../../../customers/records/record-timeline.ts';
-import { CustomerLimits, type Entries } from '../../../customers/store/customer-limits.ts';
+import { CustomerLimits } from '../../../customers/store/customer-limits.ts';
 import { type Counter } from '../../../gen/weir/admin/v1/admin_pb.ts';
 import {
   type Customer,

@@ -4,8 +4,9 @@
  */
 import { Code, ConnectError } from '@connectrpc/connect';
 import { formatDescriptor, parseDescriptor } from '../../../core/rules/parse-descriptor.ts';
+import type { Entries } from '../../../core/rules/request.ts';
 import type { CustomerRecord } from '../../../customers/records/customer-record.ts';
-import type { CustomerLimits, Entries } from '../../../customers/store/customer-limits.ts';
+import type { CustomerLimits } from '../../../customers/store/customer-limits.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 
 /** Units of work per event loop turn, about 1 ms. Each record costs 1 unit, plus MATCH_COST if it matches. */
