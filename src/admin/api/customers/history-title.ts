@@ -20,9 +20,11 @@ const ACTION_TITLES: Readonly<Record<ChangeDetails['action'], string>> = {
 const ZERO_LIMIT = /^limit 0\b/;
 
 export function formatHistoryTitle(descriptor: string, details: Partial<ChangeDetails>): string {
-  const { action, wasBlocked, isBlocked, fields = [], undoneId } = details;
+  const { action, wasBlocked, isBlocked, fields = [], undoneId, before, after } = details;
   if (action === undefined) return '';
   if (undoneId !== undefined) return 'Import undone';
+  // An event for a customer without a record is stored even if it sets nothing, because it makes older events obsolete.
+  if (details.eventAtMs !== undefined && before === '' && after === '') return 'Event recorded';
   const changesOnlyBlock = fields.every((field) => field === 'blocked');
   const isUpdate = action === 'customer-set' || (action === 'customer-deleted' && changesOnlyBlock);
   if (isUpdate && wasBlocked !== isBlocked)

@@ -42,6 +42,20 @@ test('a late event skips the fields that a newer change named, at any replica', 
   expect((await sendEvent(first, 7200, { plan: 'pro' })).message).toContain('is in the future');
 });
 
+test('an event that leaves a new customer without a record deletes nothing, and still counts', async () => {
+  const shop = await startShop({ redisPort: (await startOwnRedis()).port });
+  await sendEvent(shop, 20, { plan: '', cancel: ['scheduled-plan'] });
+  expect(await sendEvent(shop, 10, { plan: 'pro' })).toMatchObject({ skipped: true });
+  await sendEvent(shop, 30, { plan: 'pro' });
+  await sendEvent(shop, 40, { plan: '' });
+  const { entries } = await shop.call('ListHistory', {});
+  expect(entries.toReversed()).toMatchObject([
+    { action: 'customer-set', title: 'Event recorded', before: '', after: '' },
+    { action: 'customer-set', title: 'Customer updated' },
+    { action: 'customer-deleted', title: 'Record deleted' },
+  ]);
+});
+
 test('a late event does not revive a deleted customer, even after many other changes', async () => {
   const shop = await startShop({ redisPort: (await startOwnRedis()).port });
   await shop.call('DeleteCustomer', { ...TARGET, eventTime: formatTime(20) });
