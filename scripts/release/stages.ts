@@ -12,6 +12,8 @@ export interface Stage {
 
 /** These files are in the faults and extended suites. Only `quota-faults` runs them. */
 const QUOTA_FAULTS = 'test/faults/quota-*.test.ts';
+/** This file is in the extended suite. Only `releases` runs it. */
+const ROUND_TRIP = 'test/integration/released/round-trip.extended.test.ts';
 /** FAULTS=long adds no load or check to these files, and `.ci/run` or `extended` has run them. */
 const WITHOUT_LONG_FORM =
   'test/faults/{allowed-over-limit,clock,flood,hostile-keys,known-counts,lost-calls}.*';
@@ -32,7 +34,7 @@ export const STAGES: Readonly<Record<string, Stage>> = {
   releases: {
     programs: 'releases',
     env: { RELEASES: 'older' },
-    command: 'vitest run --project=system test/integration/released/',
+    command: `vitest run ${listFiles('test/integration/released/*.test.ts', ['**/*.extended.test.ts'])} ${ROUND_TRIP}`,
   },
   interop: {
     programs: 'system',
@@ -47,7 +49,7 @@ export const STAGES: Readonly<Record<string, Stage>> = {
   },
   extended: {
     env: { EXACT_HITS: '1000000' },
-    command: `npm run --silent test:extended -- ${listFiles('test/**/*.extended.test.ts', [QUOTA_FAULTS])}`,
+    command: `npm run --silent test:extended -- ${listFiles('test/**/*.extended.test.ts', [QUOTA_FAULTS, ROUND_TRIP])}`,
   },
   seeds: {
     env: { ORACLE_REQUESTS: '24000', STORE_SEEDS: '50', ENVOY_ROUTES: '1000' },
