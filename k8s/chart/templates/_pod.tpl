@@ -59,7 +59,7 @@
 {{- ternary "HTTPS" "HTTP" (has $tls (list "1" "t" "T" "TRUE" "true" "True")) -}}
 {{- end -}}
 
-{{- /* The securityContext of every pod. After `helm upgrade --reuse-values` from 0.13.0 or earlier, the value is missing. */ -}}
+{{- /* The securityContext of every pod. After `helm upgrade --reuse-values` from an older chart, the value can be missing. */ -}}
 {{- define "weir.podSecurityContext" -}}
 {{- $context := dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 -}}
 {{- if kindIs "map" .Values.podSecurityContext }}{{ $context = .Values.podSecurityContext }}{{ end -}}
