@@ -1,4 +1,7 @@
-/** The admin API methods that read and write each customer limit as one string. The API calls these standing limits. */
+/**
+ * The admin API methods that read and write each customer record as one string. The API calls these standing limits.
+ * A write is translated into the change that UpdateCustomer or DeleteCustomer would make.
+ */
 import { create } from '@bufbuild/protobuf';
 import { createInvalidError, OperationError } from '../../../core/operation-error.ts';
 import type { DomainRules } from '../../../core/rules/domain-rules.ts';
@@ -15,11 +18,7 @@ import { findDomain } from '../../../limiter/rule-source.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
 import { type AdminContext, type Methods, resolveAuthor } from '../context.ts';
 import { mayUseDomain } from '../domain-access.ts';
-import { warnAboutExemptCustomer } from '../exemption-warnings.ts';
-import { checkMatch } from '../match-warnings.ts';
-import { describeRecordImpact } from '../verdicts/record-impact.ts';
 import { applyChanges, CUSTOMERS_PER_TURN, type TargetedChange } from './apply-changes.ts';
-import { describeMeterScope } from './customer-meters.ts';
 import {
   changeRecordText,
   checkDomainName,
@@ -29,8 +28,8 @@ import {
   resolveChangedCustomer,
   resolveCustomer,
 } from './customer-target.ts';
-import { describeDatedValues, warnAboutEndedValues } from './dated-notes.ts';
-import { countChanges, describeEffects } from './describe-change.ts';
+import { countChanges } from './describe-change.ts';
+import { changeCustomer } from './record-service.ts';
 
 const LIMITS_PER_REQUEST_MAX = 1000;
 
@@ -52,39 +51,21 @@ export function createStandingLimitService(
         );
       const origin = { domain, by: resolveAuthor(call, request.by), reason };
       checkAuthor(origin);
-      const { changes, faults } = await validateLimits({ name: domain, rules }, limits, wallNow());
+      const now = wallNow();
+      const { changes, faults } = await validateLimits({ name: domain, rules }, limits, now);
       if (faults.length > 0) return create(SetStandingLimitsResponseSchema, { faults });
-      const results = await applyChanges(context, origin, changes, validateOnly);
-      const [[first], [result]] = [changes, results];
-      const impact =
-        first && result && results.length === 1
-          ? await describeRecordImpact(
-              context,
-              { ...origin, isDryRun: validateOnly },
-              first,
-              result,
-            )
-          : null;
-      const effects =
-        first && result && impact
-          ? [
-              ...describeDatedValues(result),
-              ...describeEffects(first.target, result, wallNow(), impact),
-              ...impact.effects,
-              ...describeMeterScope(rules, first.target.entries),
-            ]
-          : [];
-      const entries = first && results.length === 1 && result?.after ? first.target.entries : [];
-      const { warnings, notes } = await checkMatch(context, rules, entries);
+      const [first, second] = changes;
+      if (first === undefined || second !== undefined) {
+        const results = await applyChanges(context, origin, changes, validateOnly);
+        return create(SetStandingLimitsResponseSchema, countChanges(results));
+      }
+      const scope = { origin, rules, now };
+      const { result, response } = await changeCustomer(context, scope, first, validateOnly);
+      const { effects = [], warnings = [] } = response;
       return create(SetStandingLimitsResponseSchema, {
-        ...countChanges(results),
-        effects: [...effects, ...notes],
-        warnings: [
-          ...warnings,
-          ...(first ? warnAboutExemptCustomer(rules, entries, first.change) : []),
-          ...(result && results.length === 1 ? warnAboutEndedValues(result) : []),
-          ...(impact?.warnings ?? []),
-        ],
+        ...countChanges([result]),
+        effects,
+        warnings,
       });
     },
 

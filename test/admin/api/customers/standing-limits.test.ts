@@ -1,7 +1,7 @@
 /** The methods that read and write each record as one string. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { ACME, inDays, listCustomers, PRO, startBilling } from './billing.ts';
+import { ACME, freezeClock, inDays, listCustomers, PRO, startBilling } from './billing.ts';
 import { AUTHOR, SHOP } from './support.ts';
 
 const BOB = 'customer=bob';
@@ -42,6 +42,42 @@ test('a request applies as a whole, and describes its effects only if it has one
   const list = (descriptor: string) => shop.read('ListStandingLimits', { descriptor });
   expect(await list(ACME)).toHaveProperty('limits', [{ descriptor: ACME, limit: 'starts_on 9' }]);
   expect(await list(BOB)).toHaveProperty('limits', []);
+});
+
+test('--standing warns like weir customer set if an override still blocks the customer', async () => {
+  const shop = await startBilling();
+  const run = async (command: string) =>
+    (await shop.weir(...command.split(' '), '--reason', 'r')).join('\n');
+  const warning = /^warning: an override still blocks this client: weir override clear shop/m;
+  await run('override set shop *=a --limit 0');
+  expect(await run('customer set shop customer=a --limit 100')).toMatch(warning);
+  expect(await run('override set shop customer=a --standing --limit 200/month')).toMatch(warning);
+  expect(await shop.send('customer=a')).toBe(429);
+});
+
+test.each([
+  ['pro', 'UpdateCustomer', { change: PRO }],
+  ['', 'DeleteCustomer', {}],
+])("the limit '%s' has the effects and warnings of %s", async (limit, method, request) => {
+  const limits = `domain: shop
+descriptors:
+  - key: customer
+    rate_limit: { unit: month, requests_per_unit: 5, plans: { basic: 6, pro: 50 } }
+    descriptors:
+      - { key: path, rate_limit: { unit: day, requests_per_unit: 1, plans: { pro: 9 } } }
+`;
+  const shop = await startBilling([limits]);
+  await shop.set(ACME, { plan: 'basic' });
+  await shop.override('*=acme', { limit: '0' });
+  freezeClock();
+  const dryRun = { validateOnly: true };
+  const { effects, warnings } = await shop.write(method, {
+    descriptor: ACME,
+    ...request,
+    ...dryRun,
+  });
+  expect([effects, warnings]).not.toContainEqual([]);
+  expect(await shop.setStanding({ [ACME]: limit }, dryRun)).toMatchObject({ effects, warnings });
 });
 
 test('a record that an earlier release stored as typed is not changed by its own value', async () => {
