@@ -44,6 +44,8 @@ export interface OptionSpec {
   /** The option may be given several times. Without this flag, two different values are an error. */
   readonly repeatable?: true;
   readonly choices?: readonly string[];
+  /** A sentence that follows the error for a value that is not in `choices`. */
+  readonly advice?: string;
 }
 
 type ArgumentSpecs = Readonly<Record<string, ArgumentSpec>>;

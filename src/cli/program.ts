@@ -1,5 +1,5 @@
 /** Builds a commander program from the command table and runs a command line with it. */
-import { Argument, Command, CommanderError, Option } from 'commander';
+import { Argument, Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { version } from '../runtime/version.ts';
 import {
   type CommandResult,
@@ -87,10 +87,16 @@ function configureCommand(command: Command, spec: CommandSpec): void {
 }
 
 function buildOption(name: string, spec: OptionSpec): Option {
-  const { value, help, choices, required = false } = spec;
+  const { value, help, choices, advice, required = false } = spec;
   const flags = value === undefined ? formatFlag(name) : `${formatFlag(name)} <${value}>`;
   const option = new Option(flags, required ? `${help} (required)` : help);
-  if (choices !== undefined) option.choices(choices);
+  if (choices !== undefined) {
+    option.choices(choices).argParser((text) => {
+      if (choices.includes(text)) return text;
+      const allowed = `Allowed choices are ${choices.join(', ')}.`;
+      throw new InvalidArgumentError(advice === undefined ? allowed : `${allowed} ${advice}`);
+    });
+  }
   if (spec.repeatable) option.argParser((text, texts?: string[]) => [...(texts ?? []), text]);
   return option.default(spec.default).makeOptionMandatory(required);
 }

@@ -101,6 +101,7 @@ test.each([
   ['override clear a --force --reason x', "unknown option '--force'"],
   ['override set a --mode open --all --reason x', "unknown option '--all'"],
   ['override clear a --for 1h --reason x', "unknown option '--for'"],
+  ['override import a - --standing --reason x', "unknown option '--standing'"],
   [
     'override set a b=c --standing --limit 5 --for 1h --reason x',
     '--for cannot be used with --standing',
