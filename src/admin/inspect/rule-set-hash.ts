@@ -8,6 +8,8 @@ import { formatDomainLines } from './rule-lines.ts';
 const HASH_BYTES = 6;
 /** Hashing this many lines blocks the event loop for about 0.5 ms. */
 const SLICE_LINES = 500;
+/** A list's values are on one line, which fills a slice by itself at this length. */
+const SLICE_LINE_LENGTH = 50_000;
 
 export class RuleSetHash {
   /** The last completed hash, or 0 before the first. */
@@ -28,7 +30,7 @@ export class RuleSetHash {
       for (const line of formatDomainLines(set, domain)) {
         hash.update(`${line}\n`);
         count += 1;
-        if (count % SLICE_LINES !== 0) continue;
+        if (count % SLICE_LINES !== 0 && line.length < SLICE_LINE_LENGTH) continue;
         await yieldToEventLoop();
         if (this.#latest !== set) return;
       }

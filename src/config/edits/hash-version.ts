@@ -17,6 +17,7 @@ export async function hashVersion(version: LimitsVersion): Promise<string> {
   const ancestors = [{ id: '', wildcards: 0 }];
   let [sum, domain] = [0, ''];
   for (const slice of readSlices(version)) {
+    await pace();
     domain = serialize(slice.domain);
     const texts: string[] = [];
     for (const [index, settingsIndex] of slice.settingsIndexes.entries()) {
@@ -41,6 +42,8 @@ export async function hashVersion(version: LimitsVersion): Promise<string> {
 function serialize(value: unknown, name: string | null = ''): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   const isData = name === null || name === 'metadata' || name === 'plans';
+  // One call is several times as fast for a list of 100,000 strings.
+  if (name === 'values' || name === 'cidr') return JSON.stringify(value);
   if (Array.isArray(value)) {
     const items = value.map((item) => serialize(item, isData ? null : ''));
     return `[${(name === 'headers' || name === 'replaces' ? items.sort() : items).join()}]`;

@@ -21,7 +21,7 @@ function buildBranch(entries: readonly EntryPattern[]): RuleNode {
   let parent = root;
   for (const entry of entries) {
     const child = new RuleNode(toSpec(entry), parent);
-    parent.addChild(child);
+    parent.addChild(child, [entry.value]);
     parent = child;
   }
   return root;

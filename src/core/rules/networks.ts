@@ -107,7 +107,10 @@ export class NetworkTable<T> {
 
   /** Returns the distinct values. */
   values(): Iterable<T> {
-    return new Set(this.#tablesByLength.flatMap(({ byPrefix }) => [...byPrefix.values()]));
+    const distinct = new Set<T>();
+    for (const { byPrefix } of this.#tablesByLength)
+      for (const value of byPrefix.values()) distinct.add(value);
+    return distinct;
   }
 }
 
