@@ -2,7 +2,15 @@
 import { describe, expect, test, vi } from 'vitest';
 import { RedisCounterStore } from '../../../src/counters/redis/redis-counter-store.ts';
 import type { RedisStoreOptions } from '../../../src/counters/redis/redis-options.ts';
-import { group, readings, sendCharge, sendGroups, stopGroup } from '../../contract/charges.ts';
+import {
+  allOrNothingGroup,
+  group,
+  readGroup,
+  readings,
+  sendCharge,
+  sendGroups,
+  stopGroup,
+} from '../../contract/charges.ts';
 import { startFixture, waitForCalls } from './fixture.ts';
 
 test('sends the charges of one event loop turn in one call', async () => {
@@ -25,6 +33,65 @@ test('sends one INCRBY per counter and batch', async () => {
   const groups = Array.from({ length: 50 }, () => group({ key: 'k' }));
   await sendGroups(fixture.store, groups);
   expect((await countCalls()) - before).toBe(1);
+});
+
+describe('limits that are charged together', () => {
+  const createRequests = (limit: number) =>
+    Array.from({ length: 50 }, (_, id) =>
+      allOrNothingGroup({ key: `a${id}`, limit }, { key: `b${id}` }, { key: `c${id}` }),
+    );
+
+  test.each([
+    ['allowed', 10, 150],
+    ['rejected', 1, 0],
+  ])('share one MGET if they are %s', async (_, limit, additions) => {
+    await using fixture = await startFixture();
+    await sendGroups(fixture.store, createRequests(limit));
+    await fixture.redis.config('RESETSTAT');
+    await sendGroups(fixture.store, createRequests(limit));
+    const stats = await fixture.redis.info('commandstats');
+    const countCalls = (command: string) =>
+      Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(stats)?.[1] ?? 0);
+    // The GET reads the sequence key.
+    expect(['mget', 'get', 'incrby'].map(countCalls)).toEqual([1, 1, additions]);
+  });
+
+  test('are counted by a user who may not send MGET', async () => {
+    await using fixture = await startFixture();
+    await fixture.redis.call('ACL', 'SETUSER', 'default', '-mget');
+    const send = () =>
+      readGroup(fixture.store, allOrNothingGroup({ key: 'a', limit: 1 }, { key: 'b' }));
+    expect([await send(), await send()]).toEqual([
+      ['0>1', '0>1'],
+      ['1>2', '1>1'],
+    ]);
+  });
+
+  test('are not charged if one of their keys has the wrong type', async () => {
+    await using fixture = await startFixture();
+    await fixture.redis.hset('b', 'field', 1);
+    const request = allOrNothingGroup({ key: 'a' }, { key: 'b' });
+    expect(await readGroup(fixture.store, request)).toEqual(['refused']);
+    expect(await fixture.redis.get('a')).toBeNull();
+  });
+
+  test('do not use the fetched count of a counter that the call has deleted', async () => {
+    await using fixture = await startFixture();
+    await fixture.redis.set('a', 10, 'EX', 365 * 86_400);
+    const requests = [1, 2].map((id) => allOrNothingGroup({ key: 'a' }, { key: `b${id}` }));
+    expect(readings(await sendGroups(fixture.store, requests))).toEqual([
+      ['0>1', '0>1'],
+      ['1>2', '0>1'],
+    ]);
+  });
+
+  test('can have more counters than one MGET fetches', async () => {
+    await using fixture = await startFixture({ chargesPerGroupMax: 9000 });
+    const counters = Array.from({ length: 9000 }, (_, id) => ({ key: `k${id}` }));
+    await readGroup(fixture.store, allOrNothingGroup(...counters));
+    const second = await readGroup(fixture.store, allOrNothingGroup(...counters));
+    expect(new Set(second)).toEqual(new Set(['1>2']));
+  });
 });
 
 test('keeps charges in order across many calls', async () => {
