@@ -95,11 +95,14 @@ describe('a row', { skip: process.platform !== 'linux' }, () => {
     expect(columns?.['floor']).toMatchObject([{ uncounted: 0 }]);
   });
 
-  test('counts the requests of a token bucket', async () => {
-    const { columns, failures } = await measure('token-bucket', { weir: { command } });
-    expect(failures).toEqual([]);
-    expect(columns?.['weir']).toMatchObject([{ uncounted: 0 }]);
-  });
+  test.each(['token-bucket', 'all-or-nothing', 'customer-guide', 'json'])(
+    'counts the requests of %s',
+    async (row) => {
+      const { columns, failures } = await measure(row, { weir: { command } });
+      expect(failures).toEqual([]);
+      expect(columns?.['weir']).toMatchObject([{ uncounted: 0 }]);
+    },
+  );
 
   test('rejects 1% of the calls to a typical replica', async () => {
     const results: Results = {};

@@ -12,6 +12,7 @@ import { startClusterFixture } from '../support/redis/cluster-fixture.ts';
 import { buildServerArgs, type RedisNode, startRedisNode } from '../support/redis/redis-node.ts';
 import type { Service } from '../support/service.ts';
 import { ClosedLoad, type ClosedLoadOptions } from './closed-load.ts';
+import { JsonLoad } from './json-load.ts';
 import { readCpuMs, readIoBytes, readPrivateBytes, readResidentBytes } from './process-usage.ts';
 import { type Program, startProgram, withNodeOption } from './programs.ts';
 import type { Figures, Load, LoadRow } from './rows.ts';
@@ -45,14 +46,8 @@ interface Run extends Disposable {
 }
 
 /** Rows with the same key can share a deployment. */
-export function formatSetup({
-  servers,
-  load,
-  descriptors,
-  hasSmallHeap,
-  algorithm,
-}: LoadRow): string {
-  return [servers, load.kind, descriptors, hasSmallHeap, algorithm].join();
+export function formatSetup({ servers, load, descriptors, hasSmallHeap, limits }: LoadRow): string {
+  return [servers, load.kind, descriptors, hasSmallHeap, limits].join();
 }
 
 export class Deployment {
@@ -181,22 +176,22 @@ export class Deployment {
   }
 
   async #startService(program: Program, row: LoadRow): Promise<void> {
-    const { load, servers, hasSmallHeap, algorithm } = row;
+    const { load, servers, hasSmallHeap, limits } = row;
     const addresses = this.#redis.map(({ address }) => address).join();
     const env = {
       ...(servers > 1 && { REDIS_TYPE: 'CLUSTER', REDIS_URL: addresses }),
       ...(load.kind === 'closed' && UNDER_OVERLOAD),
     };
-    const files = { 'limits.yaml': formatLimits(algorithm) };
+    const files = { 'limits.yaml': formatLimits(limits) };
     const options = { redisPort: this.#redis[0]?.port, env, files };
     const started = hasSmallHeap ? withNodeOption(program, SMALL_HEAP) : program;
     const service = await startProgram(started, options);
     this.#service = this.#resources.use(service);
     const redisPids = this.#redis.map(({ pid }) => pid);
     this.#target = { host: LOOPBACK, port: service.ports.grpc, pid: service.child.pid, redisPids };
-    // Only a fixed window stores a plain count.
+    // Only the default limits all store plain counts that last.
     this.#readCount =
-      algorithm === undefined
+      limits === undefined
         ? () => this.#sumCounters()
         : () => service.metricSum('weir_answers_total', 'answer="ok"', 'degraded="false"');
   }
@@ -215,13 +210,15 @@ export class Deployment {
   /** Runs the load unmeasured first, because V8 compiles again after a pause and for new connections. */
   async #openClosed(
     shape: Extract<Load, { kind: 'closed' }>,
-    { messages, headers }: Requests,
+    { json, messages, headers }: Requests,
     durationMs: number,
   ): Promise<Run> {
     const latenciesUs = createHistogram();
-    const load = await openClosedLoad(this.#target, { ...shape, headers }, messages, (latencyMs) =>
-      latenciesUs.record(Math.max(1, Math.round(latencyMs * 1000))),
-    );
+    const onEnd = (latencyMs: number): void =>
+      latenciesUs.record(Math.max(1, Math.round(latencyMs * 1000)));
+    const load = shape.isJson
+      ? new JsonLoad((this.#service as Service).ports.http, shape.connections, json, onEnd)
+      : await openClosedLoad(this.#target, { ...shape, headers }, messages, onEnd);
     await load.run(durationMs);
     const unmeasured = load.completed;
     const finish = async () => {

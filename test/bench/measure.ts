@@ -9,7 +9,7 @@ import { Deployment, formatSetup, type Requests } from './deployment.ts';
 import type { Program, Programs } from './programs.ts';
 import type { Column, Figures, LoadRow, Results, Tracing } from './rows.ts';
 import type { Target } from './running-peer.ts';
-import { buildRequests } from './traffic.ts';
+import { buildCustomerRequests, buildRequests } from './traffic.ts';
 
 export interface Session {
   readonly programs: Programs;
@@ -76,7 +76,7 @@ function listCells(row: LoadRow, { programs, runningPeer }: Session): Cell[] {
 class Runner {
   readonly #session: Session;
   readonly #deployments = new Map<string, Deployment>();
-  readonly #requests = new Map<number, Requests>();
+  readonly #requests = new Map<string, Requests>();
 
   constructor(session: Session) {
     this.#session = session;
@@ -131,12 +131,17 @@ class Runner {
     this.#deployments.delete(key);
   }
 
-  #getRequests({ descriptors, tracing }: LoadRow): Requests {
-    let requests = this.#requests.get(descriptors);
+  #getRequests({ descriptors, limits, tracing }: LoadRow): Requests {
+    const { values } = this.#session;
+    const isForCustomers = limits === 'customer_guide';
+    const key = [descriptors, isForCustomers].join();
+    let requests = this.#requests.get(key);
     if (requests === undefined) {
-      const json = buildRequests(descriptors, this.#session.values);
+      const json = isForCustomers
+        ? buildCustomerRequests(values)
+        : buildRequests(descriptors, values);
       requests = { json, messages: json.map(requestBytes) };
-      this.#requests.set(descriptors, requests);
+      this.#requests.set(key, requests);
     }
     return { ...requests, headers: this.#session.headers?.get(tracing) };
   }

@@ -1,6 +1,6 @@
 /** What the benchmark measures: the rows and columns of the tables in docs/reference/performance.md. */
 import { median } from './median.ts';
-import type { Algorithm } from './traffic.ts';
+import type { LimitKind } from './traffic.ts';
 
 /**
  * `baseline` is another version of Weir, and `twin` is a second process of that version, which shows the noise. `floor`
@@ -18,6 +18,8 @@ export type Load =
       readonly connections: number;
       readonly inFlight: number;
       readonly perSecond?: number;
+      /** Posts to `/json` over HTTP/1.1, instead of calling gRPC. */
+      readonly isJson?: boolean;
     };
 
 /** The trace headers of a call: none, Zipkin's `x-b3-*` or W3C Trace Context. */
@@ -31,8 +33,8 @@ export interface LoadRow {
   readonly load: Load;
   readonly descriptors: number;
   readonly tracing: Tracing;
-  /** Defaults to a fixed window. */
-  readonly algorithm?: Algorithm;
+  /** Defaults to separate fixed windows. */
+  readonly limits?: LimitKind;
   /** Several Redis servers form a cluster. */
   readonly servers: number;
   /** Gives Node.js the heap of a 512 MiB container. */
@@ -46,6 +48,7 @@ export interface LoadRow {
 /** Resembles an Envoy with four worker threads. */
 const CONNECTIONS = 4;
 const SATURATION: Load = { kind: 'closed', connections: CONNECTIONS, inFlight: 400 };
+const ONE_CALL_EACH = { kind: 'closed', connections: 200, inFlight: 200 } as const;
 const atRate = (perSecond: number): Load => ({ kind: 'rate', connections: CONNECTIONS, perSecond });
 const FOR_PLAN = { columns: ['weir'], isForPlan: true } as const;
 const ON_CLUSTER = { columns: [...WEIR_COLUMNS, 'peer', 'pipelined'], servers: 3 } as const;
@@ -90,15 +93,35 @@ export const LOAD_ROWS: readonly LoadRow[] = [
   }),
   defineRow('token-bucket', 'Token bucket', SATURATION, {
     columns: ['weir'],
-    algorithm: 'token_bucket',
+    limits: 'token_bucket',
     turnsWith: 'saturation',
   }),
   defineRow('sliding-window', 'Sliding window', SATURATION, {
     columns: ['weir'],
-    algorithm: 'sliding_window',
+    limits: 'sliding_window',
     turnsWith: 'saturation',
   }),
-  defineRow('connections', '200 connections', { kind: 'closed', connections: 200, inFlight: 200 }),
+  defineRow('all-or-nothing', 'Fixed windows, charged together', SATURATION, {
+    columns: WEIR_COLUMNS,
+    limits: 'all_or_nothing',
+    turnsWith: 'saturation',
+  }),
+  defineRow('customer-guide', 'The 2 limits of the customer guide', SATURATION, {
+    columns: WEIR_COLUMNS,
+    limits: 'customer_guide',
+    descriptors: 2,
+    turnsWith: 'saturation',
+  }),
+  defineRow('connections', '200 connections', ONE_CALL_EACH),
+  defineRow(
+    'json',
+    '200 connections, `/json`',
+    { ...ONE_CALL_EACH, isJson: true },
+    {
+      columns: [...WEIR_COLUMNS, 'peer', 'pipelined'],
+      turnsWith: 'connections',
+    },
+  ),
   defineRow('mesh', '1,000 connections, 15,000 requests/s', {
     kind: 'closed',
     connections: 1000,
