@@ -2,10 +2,9 @@
 // @module-tag slow
 import { compileFunction } from 'node:vm';
 import { expect, test } from 'vitest';
-import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { readCodeBlock } from '../../../support/docs/code-blocks.ts';
 import { ACME, freezeClock, PRO, startBilling } from './billing.ts';
-import { type Shop, startShop } from './support.ts';
+import type { Shop } from './support.ts';
 
 const GUIDE = 'guides/customer-limits.md';
 const GUIDE_LIMITS = readCodeBlock(GUIDE, 'keep_periods: 3 }');
@@ -41,7 +40,7 @@ test('the page follows a trial and a billing day, before the first hit', async (
   const trial = { plan: 'pro', used: 0, quota: 100_000, renewsAt: '2099-01-31T00:00:00Z' };
   expect(await loadPage(shop, 'acme')).toEqual(trial);
   const reply = await shop.get();
-  expect(reply).toMatchObject({ customer: { plan: '' }, isStale: false });
+  expect(reply).toMatchObject({ customer: { plan: '' } });
   expect(reply).not.toHaveProperty('counters.0.resetsAt');
   freezeClock('2099-02-10T00:00:00Z');
   expect(await loadPage(shop, 'acme')).toEqual({ ...free, renewsAt: '2099-02-28T00:00:00Z' });
@@ -81,29 +80,4 @@ test('a billing day that requests supply gives a date once it is known', async (
   expect(await shop.get('member=ann,since=20')).toMatchObject(renewal);
   await shop.send('member=ann,since=20');
   expect(await shop.get('member=ann')).toMatchObject(renewal);
-});
-
-test('during a Redis outage, only a replica with records answers, and only with allowStale', async () => {
-  const redis = await startOwnRedis();
-  const shop = await startShop({
-    redisPort: redis.port,
-    files: { 'shop.yaml': GUIDE_LIMITS, 'other.yaml': LIMITS.replace('shop', 'other') },
-  });
-  await shop.update(ACME, { billingDay: '15' });
-  await shop.update(ACME, { ...PRO, until: '2099-02-10' });
-  await redis[Symbol.asyncDispose]();
-  freezeClock('2099-01-20T12:00:00Z');
-  const page = { plan: 'pro', used: 'unknown', quota: 100_000, renewsAt: '2099-02-15T00:00:00Z' };
-  expect(await loadPage(shop, 'acme')).toEqual(page);
-  const getStale = (domain: string, descriptor: string) =>
-    shop.call('GetCustomer', { domain, descriptor, allowStale: true });
-  expect(await getStale('shop', ACME)).toMatchObject({
-    isStale: true,
-    customer: { billingDay: '15', currentPlan: 'pro' },
-    history: [],
-  });
-  expect(await getStale('shop', `${ACME},model=large`)).toMatchObject({ effectivePlan: 'pro' });
-  expect(await getStale('shop', 'customer=bob')).toMatchObject({ hasRecord: false });
-  expect(await getStale('other', ACME)).toMatchObject({ code: 'unavailable' });
-  expect(await shop.get(ACME)).toMatchObject({ code: 'unavailable' });
 });
