@@ -13,7 +13,7 @@
  */
 import type { MonotonicMs } from '../../core/time.ts';
 import type { Persist } from './effect.ts';
-import { GroupIdentity, type GroupRecord, getRejoinTerm, NO_GROUP } from './group-identity.ts';
+import { GroupIdentity, type GroupRecord, getRejoinTerm } from './group-identity.ts';
 import type { NodeId, Term } from './log-entry.ts';
 import { EMPTY_DISK, type RestoredState } from './restored-state.ts';
 
@@ -40,8 +40,7 @@ export const BOOTSTRAPPED_STATE: RestoredState = { ...EMPTY_DISK, term: BOOTSTRA
 export interface PeerReport {
   readonly membership: Membership;
   readonly term: Term;
-  /** Null from a version without group IDs. */
-  readonly group: GroupRecord | null;
+  readonly group: GroupRecord;
 }
 
 /** When a probe was sent and when its response arrived, on the prober's clock. */
@@ -130,8 +129,8 @@ export class ClusterBootstrap {
     if (this.#membership !== 'new' || term === null) return null;
     const { published } = this.identity;
     const records = [published, ...[...this.#reports.values()].map(({ group }) => group)];
-    const isStored = (record: GroupRecord | null): boolean =>
-      record === null || (record.id === published.id && getRejoinTerm(record, this.#id) >= term);
+    const isStored = (record: GroupRecord): boolean =>
+      record.id === published.id && getRejoinTerm(record, this.#id) >= term;
     return published.id === null || records.every(isStored) ? term : null;
   }
 
@@ -179,7 +178,7 @@ export class ClusterBootstrap {
     if (hasLostDisk || report.membership === 'member') this.#firstRoundAt = Infinity;
     if (this.#tryFounding(report, times.receivedAt)) return true;
     // Compare first, because a superseded directory must stay unchanged.
-    this.identity.admit(report.group ?? NO_GROUP);
+    this.identity.admit(report.group);
     if (this.identity.isSuperseded) return false;
     this.#updateGroupId();
     this.#copyRejoinTerms();
@@ -227,7 +226,7 @@ export class ClusterBootstrap {
 
   #copyRejoinTerms(): void {
     for (const { group } of this.#reports.values()) {
-      if (group?.id !== this.identity.current.id) continue;
+      if (group.id !== this.identity.current.id) continue;
       for (const voter of [this.#id, ...this.#peers])
         this.identity.recordRejoin(voter, getRejoinTerm(group, voter));
     }
@@ -248,13 +247,13 @@ export class ClusterBootstrap {
   }
 
   #isOtherGroup({ membership, group }: PeerReport): boolean {
-    return membership !== 'new' && this.identity.isOtherGroup(group ?? NO_GROUP);
+    return membership !== 'new' && this.identity.isOtherGroup(group);
   }
 
   /** Lists the distinct IDs of the groups that the peers belong to. A new voter belongs to none. */
   #listGroupIds(): string[] {
     const joined = [...this.#reports.values()].filter(({ membership }) => membership !== 'new');
-    return [...new Set(joined.flatMap(({ group }) => group?.id ?? []))];
+    return [...new Set(joined.flatMap(({ group }) => group.id ?? []))];
   }
 
   #listPeers(matches: (report: PeerReport & ProbeTimes) => boolean): NodeId[] {

@@ -15,8 +15,8 @@ const USED_DISK: RestoredState = { ...EMPTY_DISK, term: 5 };
 
 const NEW: PeerReport = { membership: 'new', term: 1, group: NO_GROUP };
 const FOUNDER: PeerReport = { membership: 'founder', term: 1, group: GROUP };
-/** Without `group`, the member runs a version that has no group IDs. */
-const member = (term: number, group: GroupRecord | null = null): PeerReport => ({
+/** Without `group`, the member has opened a directory of 0.6.0 or earlier, and has no group ID yet. */
+const member = (term: number, group: GroupRecord = NO_GROUP): PeerReport => ({
   membership: 'member',
   term,
   group,
@@ -55,7 +55,13 @@ describe('a voter with an empty disk', () => {
     ['otherwise waits for a founder', 'z', [NEW, NEW], 'new', null],
     ["copies a founder's ID", 'z', [FOUNDER, NEW], 'founder', 'g'],
     ["copies a founder's ID even as the first voter", 'a', [NEW, FOUNDER], 'founder', 'g'],
-    ['follows a founder of 0.6.0', 'z', [{ ...FOUNDER, group: null }, NEW], 'founder', null],
+    [
+      'follows a founder without an ID',
+      'z',
+      [{ ...FOUNDER, group: NO_GROUP }, NEW],
+      'founder',
+      null,
+    ],
     ['ignores the ID of a new peer', 'a', [{ ...NEW, group: GROUP }, NEW], 'founder', 'created'],
     ['waits if founders disagree', 'a', [FOUNDER, { ...FOUNDER, group: OTHER_GROUP }], 'new', 'g'],
   ])('%s', (_name, id, reports, membership, groupId) => {
@@ -159,8 +165,8 @@ describe('a voter that lost its disk', () => {
     expect([voter.rejoinTerm, voter.identity.published.rejoinTerms]).toEqual([null, { a: 9 }]);
   });
 
-  test('does not wait for a peer of 0.6.0, which cannot store the term', () => {
-    expect(new Prober().hear(rejoined({ a: 9 }), member(7)).rejoinTerm).toBe(9);
+  test('waits for a peer that has no group ID yet', () => {
+    expect(new Prober().hear(rejoined({ a: 9 }), member(7)).rejoinTerm).toBeNull();
   });
 
   test('keeps the higher term of an interrupted rejoin', () => {
@@ -253,7 +259,7 @@ describe('a member', () => {
 
   test.each([
     ['waits until all peers have responded', 'a', [member(5)], null],
-    ['creates one if it is the first voter', 'a', [member(5), member(5, NO_GROUP)], 'created'],
+    ['creates one if it is the first voter', 'a', [member(5), member(5)], 'created'],
     ['otherwise waits', 'z', [member(5), member(5)], null],
     ["copies a peer's", 'a', [member(5), OWN], 'g'],
   ])('without an ID %s', (_name, id, reports, groupId) => {

@@ -48,7 +48,7 @@ export class Ownership {
     if (this.#options.placesMax === Infinity || sessions.size > ROSTER_SESSIONS_MAX) return false;
     const answers = [...sessions.keys()].map((session) => this.#followsRosters.get(session));
     if (answers.includes(false) || !answers.includes(true)) return false;
-    // A new leader cannot wait for a dead leader's session, but it starts no eviction that an old replica would undo.
+    // A new leader cannot wait for a dead leader's session, but it starts no eviction that a replica without rosters would undo.
     return !answers.includes(undefined) || !this.#closures.isEmpty || !this.#isOversized;
   }
 

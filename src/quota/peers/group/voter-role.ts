@@ -229,7 +229,7 @@ export class VoterRole implements LocalVoter {
     const report = {
       membership: decodeMembership(standing),
       term: Number(term ?? 0),
-      group: group === undefined ? null : decodeGroup(group),
+      group: group === undefined ? NO_GROUP : decodeGroup(group),
     };
     const times = { sentAt, receivedAt: options.clocks.monotonic() };
     if (this.#bootstrap.recordPeer(from, report, times)) {
