@@ -38,9 +38,9 @@ export function buildOutageNotices(
  * replica in a quota group is named after its node ID.
  */
 export function buildVoterNotices(reports: readonly ReplicaReport[]): ServiceProblem[] {
-  const lists = new Set(reports.flatMap(({ voters = [] }) => voters.join() || []));
+  const lists = new Set(reports.flatMap(({ voters }) => voters.join() || []));
   return [...lists].flatMap((list) => {
-    const working = reports.filter(({ role, voters }) => role !== '' && voters?.join() === list);
+    const working = reports.filter(({ role, voters }) => role !== '' && voters.join() === list);
     const ids = list.split(',');
     const missing = ids.filter((id) => !working.some(({ name }) => name === id));
     if (missing.length === 0) return [];
