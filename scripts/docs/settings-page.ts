@@ -38,6 +38,7 @@ const SYNTAX_SECTION = `## Syntax
 - An empty string or path stays empty, and an empty listen address means all interfaces. Any other empty value selects the
   default.
 - Durations need a unit: \`500ms\`, \`1m30s\`, \`24h\`. Booleans are \`true\` or \`false\`, or \`1\`, \`0\`, \`t\` or \`f\`.
+- \`ADMIN_TOKEN_FILE\`, \`REDIS_AUTH_FILE\` and \`PROMETHEUS_MAPPER_YAML\` can be UTF-8, or UTF-16 as Windows PowerShell writes it.
 - Port 0 selects a free port, which Weir logs.
 `;
 

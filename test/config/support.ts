@@ -11,6 +11,11 @@ export { buildLimitsFile, compileOptions } from './build-limits-file.ts';
 export const withLimit = (domain: string, requests: number, key = 'k'): string =>
   `domain: ${domain}\ndescriptors:\n  - {key: ${key}, rate_limit: {unit: hour, requests_per_unit: ${requests}}}\n`;
 
+/** Encodes text as Windows PowerShell's `>` does: UTF-16 with a byte order mark, and CRLF. */
+export function encodeAsPowerShell(text: string): Buffer {
+  return Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le');
+}
+
 /** Creates a temporary directory with these files, and removes it after the test. */
 export function createLimitsDirectory(
   files: Readonly<Record<string, string | Uint8Array>> = {},

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
+import { encodeAsPowerShell } from '../../config/support.ts';
 import { weir, weirAsync } from '../run-weir.ts';
 
 const MANIFEST = `---
@@ -39,6 +40,12 @@ test.each([
   [
     'an error in binaryData',
     `${MANIFEST}binaryData:\n  b: ${btoa('domain: b\ndescriptors: 5')}\n`,
+    1,
+    /^DIR\/m:18:6 descriptors/,
+  ],
+  [
+    'binaryData in UTF-16',
+    `${MANIFEST}binaryData:\n  b: ${encodeAsPowerShell('domain: b\ndescriptors: 5').toString('base64')}\n`,
     1,
     /^DIR\/m:18:6 descriptors/,
   ],

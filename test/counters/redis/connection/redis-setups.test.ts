@@ -7,6 +7,7 @@ import { Redis } from 'ioredis';
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { buildClientOptions } from '../../../../src/counters/redis/connection/peer-options.ts';
 import type { RedisEvent } from '../../../../src/counters/redis/redis-options.ts';
+import { encodeAsPowerShell } from '../../../config/support.ts';
 import { sendCharge } from '../../../contract/charges.ts';
 import { resolvePem } from '../../../protocol/tls/pems.ts';
 import { until } from '../../../support/child.ts';
@@ -161,6 +162,14 @@ describe('a credential file', () => {
     expect(await sendCharge(store, { key: 'k' })).toBe('0>1');
     expect(await admin.client('LIST')).toContain('user=bob');
     admin.disconnect();
+  });
+
+  test('can be written by PowerShell', async () => {
+    await using server = await startRedis({ args: ['--requirepass', 'one'], password: 'one' });
+    writeFileSync(path, encodeAsPowerShell('one\n'));
+    const { store, failure } = await open(server.port, { ...fastRetry, ...REFUSED });
+    expect(failure).toBeNull();
+    expect(await sendCharge(store, { key: 'k' })).toBe('0>1');
   });
 
   test.each([
