@@ -119,7 +119,7 @@ export function formatPrediction(prediction: EditPrediction): string[] {
     shown.map((limit) => [
       formatLabel(limit, limits),
       formatRequestRate(limit.requestsPerSecond),
-      formatRange(limit.rejectedNow),
+      formatShare(limit.rejectedNow.low),
       limit.unlimitedPerSecond === limit.requestsPerSecond
         ? 'no limit'
         : formatRange(limit.rejectedAfter),
@@ -170,6 +170,8 @@ function listNotes(limit: LimitPrediction, observedSeconds: number): string[] {
     worst.length > 0 && `most affected: ${worst.join(', ')}${more}`,
     isShownAsRange(after) &&
       'this is a range, because the clients may stop or keep sending after the observation',
+    isShownAsRange(limit.rejectedNow) &&
+      `if the clients keep sending, the active limit would come to reject ${formatShare(limit.rejectedNow.high)}`,
     limit.lacksHistory &&
       `the counters are new, so clients that return after more than ${observedSeconds} s are not predicted`,
     unlimitedPerSecond > 0 &&

@@ -2,6 +2,7 @@
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { expect, test } from 'vitest';
+import { ChangedRules } from '../../../src/check/limits/prediction/changed-rules.ts';
 import { ApiError, NoResponseError } from '../../../src/cli/errors.ts';
 import { observeTraffic } from '../../../src/cli/prediction/observe-traffic.ts';
 import { observeEdit, type Server } from '../../../src/cli/prediction/predict-edit.ts';
@@ -15,7 +16,7 @@ import {
   type TailRequestsResponse,
   TailRequestsResponseSchema,
 } from '../../../src/gen/weir/admin/v1/traffic_pb.ts';
-import { parseEdit, rule } from '../../check/limits/prediction/short-limits.ts';
+import { limits, parseEdit, rule } from '../../check/limits/prediction/short-limits.ts';
 
 interface Setup {
   /** The requests per second of `user=0`, `user=1` and so on. */
@@ -143,6 +144,28 @@ test.each([
   };
   expect(checkMaxRejected(history, prediction, 0.2).code).toBe(expectedCode);
 });
+
+test.each([
+  ['exact', []],
+  ['reference', ['shop user=0']],
+] as const)(
+  'a limit in front of a spent quota, with the %s key format',
+  async (keyFormat, wouldPass) => {
+    const quota = '{ name: quota, unit: month, requests_per_unit: 3000 }';
+    const [old, next] = [
+      quota,
+      `{ name: burst, unit: second, requests_per_unit: 9 }, ${quota}`,
+    ].map((list) => {
+      const [[name, domain]] = limits(`{ key: user, rate_limits: [${list}] }`);
+      return new Map([[name, { ...domain, keyFormat }]]);
+    });
+    const changed = new ChangedRules({ old, next });
+    const sent = { counts: [{ rule: 'user', used: 3000, resetMs: 25 * 86_400_000 }] };
+    const edit = { changed, isCurrent: async () => true, durationMs: 2000 };
+    const prediction = await observeEdit(edit, createServer({ sent }));
+    expect(prediction?.clients.wouldPass).toEqual(wouldPass);
+  },
+);
 
 test('a server that stops ends the command', async () => {
   const error = new NoResponseError('no response');

@@ -1,5 +1,6 @@
 /** One version of the limits, applied to the observed clients. */
 
+import { hasReferenceKey } from '../../../config/edits/compare-counters.ts';
 import type { Domains } from '../../../config/edits/samples.ts';
 import { hasSharedCounter } from '../../../core/counting/shared-counter.ts';
 import type { Descriptor } from '../../../core/rules/request.ts';
@@ -49,22 +50,36 @@ function toRuleSet(domains: Domains): RuleSet {
 }
 
 export class AppliedLimits {
-  /** The stored counts by counter key. Only the active version has them. */
+  /** The stored counts that this version starts with, by counter key. */
   readonly counts = new Map<string, StoredCount>();
+  /** The keys here are in the exact format. These counters are stored under an envoyproxy/ratelimit key instead. */
+  readonly #referenceKeys = new Set<string>();
   readonly #ruleSet: RuleSet;
   readonly #traffic: Traffic;
   readonly #overrides: ActiveOverrides;
   readonly #matches = new Map<Client, readonly Check[]>();
 
-  constructor(domains: Domains, traffic: Traffic, overrides: ActiveOverrides) {
+  /** `active` is the version that served the traffic, unless this one did. */
+  constructor(
+    domains: Domains,
+    traffic: Traffic,
+    overrides: ActiveOverrides,
+    active?: AppliedLimits,
+  ) {
     this.#traffic = traffic;
     this.#overrides = overrides;
     this.#ruleSet = toRuleSet(domains);
     const matchCall = createMatcher(domains, overrides);
     for (const client of traffic.clients) {
       this.#matches.set(client, matchCall(client.domain, [client.descriptor]).checks);
+      const keyFormat = domains.get(client.domain)?.keyFormat ?? 'exact';
       for (const { key, rule } of this.listLimits(client)) {
-        const count = client.descriptor.counts.find((stored) => stored.rule === rule.path);
+        const isReferenceKey = hasReferenceKey({ rule, keyFormat });
+        if (isReferenceKey) this.#referenceKeys.add(key);
+        if (active !== undefined && active.#referenceKeys.has(key) !== isReferenceKey) continue;
+        const count = active
+          ? active.counts.get(key)
+          : client.descriptor.counts.find((stored) => stored.rule === rule.path);
         if (count !== undefined && !this.counts.has(key)) this.counts.set(key, count);
       }
     }
@@ -81,11 +96,11 @@ export class AppliedLimits {
   }
 
   /** Whether the client would exceed a new counter if it came back regularly, which only a stored count could tell. */
-  lacksHistory(client: Client, counts: AppliedLimits['counts']): boolean {
+  lacksHistory(client: Client): boolean {
     const { durationMs } = this.#traffic;
     return this.listLimits(client).some(
       ({ key, rule, limit }) =>
-        !counts.has(key) &&
+        !this.counts.has(key) &&
         !isConcurrencyWindow(limit.window) &&
         !hasSharedCounter(rule) &&
         computeMemoryMs(limit) > durationMs &&
@@ -93,12 +108,8 @@ export class AppliedLimits {
     );
   }
 
-  /** `counts` comes from the active version. `ReplayInput` documents `formerlyExempt`. */
-  replay(
-    counts: AppliedLimits['counts'],
-    bound: Bound,
-    formerlyExempt: ReadonlySet<Client>,
-  ): Replay {
+  /** `ReplayInput` documents `formerlyExempt`. */
+  replay(bound: Bound, formerlyExempt: ReadonlySet<Client>): Replay {
     const { durationMs } = this.#traffic;
     const counters = new Map<string, { activity: Activity; factor: number; scale: number }>();
     for (const { isShared, clients: byKey } of this.#groupCounters()) {
@@ -113,7 +124,7 @@ export class AppliedLimits {
             : 1;
         const activity = {
           limit,
-          stored: counts.get(key),
+          stored: this.counts.get(key),
           isShared,
           firstMs: clients[0]?.firstMs ?? 0,
           lastMs: clients.reduce((last, { lastMs }) => Math.max(last, lastMs), 0),

@@ -157,6 +157,13 @@ const LEASED = 'quota: leased';
 test.each<Row>([
   ['is nearly used up', '9000/d -> 100/d', [ann({ to: 10, used: 95 })], 1, ' 0.2 0% 50%|'],
   ['is used up', '99999/d -> 100/d', [ann({ used: 101 })], 1, ' 1 0% 100%|'],
+  [
+    'would use up the active limit later',
+    '9000/d -> 100/d',
+    [ann({ used: 101 })],
+    1,
+    ' 1 0% 100%| most affected: user=ann (100%)| if the clients keep sending, the active limit would come to reject 90%|',
+  ],
   ['is used up on a sliding window', sliding(100), [ann({ used: 101 })], 1, ' 1 0% 100%|'],
   ['will slide out', sliding(90_720), [ann({ used: 90_720 })], 0, ' 1 0% 0% to 5%|'],
   ['the observation outlasts', '90/m -> 60/m', [ann({ to: 10, used: 60 })], 0, ' 0% 0%|'],
