@@ -1,7 +1,17 @@
 /** Splits long lists of overrides into pages, because encoding thousands would block the event loop. */
 
 import { createPageTokenError } from '../../core/operation-error.ts';
-import { formatOverrideTarget, type Override } from '../../customers/overrides/override-set.ts';
+import type { ActiveOverrides } from '../../customers/overrides/active-overrides.ts';
+import {
+  findAffectedRules,
+  formatOverrideTarget,
+  type Override,
+} from '../../customers/overrides/override-set.ts';
+import type { Override as OverrideMessage } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { nextTurn } from '../../runtime/pacer.ts';
+import type { AdminContext } from './context.ts';
+import { toOverrideMessage } from './override-messages.ts';
+import { formatDomain } from './override-scope.ts';
 
 /** Encoding this many overrides takes a few milliseconds. */
 const PAGE_SIZE_MAX = 200;
@@ -45,6 +55,23 @@ export function pageOverrides(
     overrides: remaining.slice(0, pageSize).map(({ override }) => override),
     nextPageToken: next === undefined ? '' : next.join(':'),
   };
+}
+
+/** Yields to requests after each page's worth of messages. */
+export async function buildMessages(
+  overrides: readonly Override[],
+  { ruleSource: { current } }: AdminContext,
+  active?: ActiveOverrides,
+): Promise<OverrideMessage[]> {
+  const messages: OverrideMessage[] = [];
+  for (const override of overrides) {
+    const domain = formatDomain(override.domain, current);
+    messages.push(
+      toOverrideMessage({ ...override, domain }, findAffectedRules(override, current), active),
+    );
+    if (messages.length % PAGE_SIZE_MAX === 0) await nextTurn();
+  }
+  return messages;
 }
 
 function computePosition(override: Override): Position {
