@@ -152,13 +152,17 @@ test.each([
   'a limit in front of a spent quota, with the %s key format',
   async (keyFormat, wouldPass) => {
     const quota = '{ name: quota, unit: month, requests_per_unit: 3000 }';
+    const compile = (list: string) =>
+      new Map(
+        [...limits(`{ key: user, rate_limits: [${list}] }`)].map(([name, domain]) => [
+          name,
+          { ...domain, keyFormat },
+        ]),
+      );
     const [old, next] = [
-      quota,
-      `{ name: burst, unit: second, requests_per_unit: 9 }, ${quota}`,
-    ].map((list) => {
-      const [[name, domain]] = limits(`{ key: user, rate_limits: [${list}] }`);
-      return new Map([[name, { ...domain, keyFormat }]]);
-    });
+      compile(quota),
+      compile(`{ name: burst, unit: second, requests_per_unit: 9 }, ${quota}`),
+    ];
     const changed = new ChangedRules({ old, next });
     const sent = { counts: [{ rule: 'user', used: 3000, resetMs: 25 * 86_400_000 }] };
     const edit = { changed, isCurrent: async () => true, durationMs: 2000 };
