@@ -49,7 +49,7 @@ test.each(['cidr', 'values'])('a long %s list takes effect at one moment', async
 });
 
 test('wildcards keep their order across the steps of a list', async () => {
-  const first = ADDRESSES.with(VALUES_PER_STEP - 1, 'ab*').with(-1, 'z*');
+  const first = ADDRESSES.with(VALUES_PER_STEP - 1, 'ab*').with(ADDRESSES.length - 1, 'z*');
   const { config } = parse(formatList('values', first, 1), formatList('values', ['*z', 'a*'], 2));
   const slices = [encodeSlice(config?.descriptors ?? [])];
   const rules = await compileDomain('x', slices, compileOptions);
@@ -77,7 +77,7 @@ test('a comparison yields within a list, and finds the changes of every step', a
 
 test('a list that changes in several steps counts as one changed descriptor', async () => {
   const others = Array.from({ length: 199 }, (_, n) => `  - { key: other${n} }\n`);
-  const edited = ADDRESSES.with(30, 'a').with(-1, 'b');
+  const edited = ADDRESSES.with(30, 'a').with(ADDRESSES.length - 1, 'b');
   const old = await captureParsed(parse(formatList('values', ADDRESSES)));
   const next = await captureParsed(parse(formatList('values', edited), ...others));
   expect(await selectChangedDescriptors(old, next)).toMatchObject({ isPartial: false });
