@@ -1,6 +1,7 @@
 /** The output and exit codes of `weir diff`. ../config/edits tests the comparison. */
 import { expect, test } from 'vitest';
-import { weir } from './run-weir.ts';
+import { createLimitsDirectory } from '../config/support.ts';
+import { weir, weirAsync } from './run-weir.ts';
 
 const OLD = `domain: shop
 descriptors:
@@ -56,6 +57,19 @@ test('reports the effect of a change, including on rules that were not edited', 
     name: 'path=/checkout',
     text: '10/minute (was 5/minute), 2 times higher. Counters carry over',
   });
+});
+
+test('a cut of the default does not claim to reject the customers on a plan', () => {
+  const file = (requests: number) =>
+    `domain: shop\ndescriptors: [{ key: customer, rate_limit: { unit: day, requests_per_unit: ${requests}, plans: { pro: 99 } } }]`;
+  const { printed } = weir(['diff', 'DIR/a', 'DIR/b'], { 'a/shop': file(99), 'b/shop': file(3) });
+  expect(printed[0]).toContain('so clients without a plan that have already used 3 are rejected');
+});
+
+test("a file's errors need no server", async () => {
+  const directory = createLimitsDirectory({ shop: `${NEW}foo: 1\n` });
+  const { errors } = await weirAsync(['diff', directory, '--server', '127.0.0.1:1']);
+  expect(errors[0]).toContain("unknown key 'foo'");
 });
 
 test('files with errors are not compared', () => {

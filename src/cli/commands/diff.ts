@@ -6,6 +6,7 @@ import { formatChange, formatTotals } from '../../config/edits/format-comparison
 import type { Domains } from '../../config/edits/samples.ts';
 import type { LimitsFile } from '../../config/files/read-limits-file.ts';
 import { parseLimits } from '../../config/parse-limits.ts';
+import type { ParsedLimits } from '../../config/parsed-limits.ts';
 import { formatProblem, isError, type Problem, sortByPosition } from '../../config/problem.ts';
 import { formatCount } from '../../core/format-count.ts';
 import { fetchPages } from '../../core/pages.ts';
@@ -92,7 +93,8 @@ export const diffCommand = defineCommand({
       const options = { ...flags, ...predictionOptions, input, keyFormat };
       if (second === undefined) return diffWithServer(null, first, options, context);
       if (options.server !== undefined) return diffWithServer(first, second, options, context);
-      const [old, next] = compilePaths([first, second], options, context) as [Domains, Domains];
+      const versions = parsePaths([first, second], options, context);
+      const [old, next] = compileVersions(versions, options) as [Domains, Domains];
       const comparison = compareLimits(old, next);
       if (options.json) printJson(comparison, output);
       else printLines(formatComparison(comparison), output);
@@ -108,14 +110,12 @@ async function diffWithServer(
   context: Context,
 ): Promise<ExitCode> {
   const { output } = context;
+  // The files' errors come first, because they need no server.
+  const versions = parsePaths(oldPath === null ? [newPath] : [newPath, oldPath], given, context);
   const client = await connectAdmin(given, context);
   const served = await fetchActiveFiles(client);
   const options = { ...given, keyFormat: served.keyFormat ?? given.keyFormat };
-  const [next, old] = compilePaths(
-    oldPath === null ? [newPath] : [newPath, oldPath],
-    options,
-    context,
-  ) as [Domains, Domains?];
+  const [next, old] = compileVersions(versions, options) as [Domains, Domains?];
   const active = compileActiveFiles(served.files, options, output);
   await checkTokenDomains(client, next);
   const customers = await compareCustomers({ old: active, next }, options, context);
@@ -230,12 +230,12 @@ function formatCustomers({ report }: CustomerComparison): string[] {
   ];
 }
 
-/** Compiles the limits at each path. If any are invalid, prints the errors of all paths and then throws. */
-function compilePaths(
+/** Returns the limits files at each path. If any are invalid, prints the errors of all paths and then throws. */
+function parsePaths(
   paths: readonly string[],
   options: Options,
   { env, output }: Context,
-): Domains[] {
+): ParsedLimits[][] {
   const failures: string[] = [];
   const all = paths.flatMap((path) => {
     const { contents, checked, manifests } = readLimits([path], options, env, options.input);
@@ -244,12 +244,7 @@ function compilePaths(
     ];
     if (checked !== null && errors.length === 0) {
       const files = checked.outcomes.filter(({ domains }) => domains.length > 0);
-      return [
-        compileDomains(
-          files.map(({ file }) => checked.parse(file)),
-          options.keyFormat,
-        ),
-      ];
+      return [files.map(({ file }) => checked.parse(file))];
     }
     for (const problem of sortByPosition(errors))
       output.printError(formatProblem(manifests.relocate(problem)));
@@ -258,6 +253,10 @@ function compilePaths(
   });
   if (failures.length > 0) throw new CommandError(...failures);
   return all;
+}
+
+function compileVersions(versions: readonly ParsedLimits[][], { keyFormat }: Options): Domains[] {
+  return versions.map((files) => compileDomains(files, keyFormat));
 }
 
 interface ActiveFile {

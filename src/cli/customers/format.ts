@@ -106,5 +106,6 @@ function formatHistoryTable(entries: readonly HistoryEntry[]): string[] {
 
 function describeChange(action: string, before: string, after: string): string {
   if (action === 'limits-changed') return after;
+  if (action === 'customer-set' && before === '' && after === '') return 'no change';
   return (before || after) && `${before || 'none'} → ${after || 'none'}`;
 }

@@ -1,6 +1,7 @@
 /** Webhooks that arrive out of order. */
 // @module-tag slow
 import { expect, test } from 'vitest';
+import { weirAsync } from '../../../cli/run-weir.ts';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { AUTHOR, type Shop, startShop } from './support.ts';
 
@@ -48,6 +49,8 @@ test('an event that leaves a new customer without a record deletes nothing, and 
   expect(await sendEvent(shop, 10, { plan: 'pro' })).toMatchObject({ skipped: true });
   await sendEvent(shop, 30, { plan: 'pro' });
   await sendEvent(shop, 40, { plan: '' });
+  const { printed } = await weirAsync(['history', 'shop', '--server', new URL(shop.url).host]);
+  expect(printed.at(-1)).toMatch(/customer-set +shop customer=acme +no change/);
   const { entries } = await shop.call('ListHistory', {});
   expect(entries.toReversed()).toMatchObject([
     { action: 'customer-set', title: 'Event recorded', before: '', after: '' },
