@@ -2,9 +2,10 @@
 // @module-tag slow
 import { compileFunction } from 'node:vm';
 import { expect, test } from 'vitest';
+import { startOwnRedis } from '../../../support/admin-replica.ts';
 import { readCodeBlock } from '../../../support/docs/code-blocks.ts';
 import { ACME, freezeClock, PRO, startBilling } from './billing.ts';
-import type { Shop } from './support.ts';
+import { type Shop, startShop } from './support.ts';
 
 const GUIDE = 'guides/customer-limits.md';
 const GUIDE_LIMITS = readCodeBlock(GUIDE, 'keep_periods: 3 }');
@@ -80,4 +81,18 @@ test('a billing day that requests supply gives a date once it is known', async (
   expect(await shop.get('member=ann,since=20')).toMatchObject(renewal);
   await shop.send('member=ann,since=20');
   expect(await shop.get('member=ann')).toMatchObject(renewal);
+});
+
+test('during a Redis outage, GetCustomer fails, and GetCounters keeps the quota and date', async () => {
+  const redis = await startOwnRedis();
+  const shop = await startShop({ redisPort: redis.port, files: { 'shop.yaml': GUIDE_LIMITS } });
+  await shop.update(ACME, { ...PRO, billingDay: '15' });
+  await redis[Symbol.asyncDispose]();
+  freezeClock('2099-01-20T12:00:00Z');
+  expect(await shop.get(ACME)).toMatchObject({ code: 'unavailable' });
+  const target = { domain: 'shop', entries: [{ key: 'customer', value: 'acme' }] };
+  const reply = await shop.call('GetCounters', { target });
+  expect(reply).toHaveProperty('counters.0.capacity', 100_000);
+  expect(reply).toHaveProperty('counters.0.renewsAt', '2099-02-15T00:00:00Z');
+  expect(reply).not.toHaveProperty('counters.0.used');
 });
