@@ -1,6 +1,6 @@
 /** The pages that appear instead of the console: the sign-in form, and a failure to connect. */
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { renderBrand } from '../components/icons.ts';
 import { renderNote } from '../components/layout.ts';
 import { el } from '../element.ts';
@@ -14,7 +14,8 @@ export function SignIn({
 }): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
   const [attempts, setAttempts] = useState(0);
-  useEffect(() => {
+  // An ordinary effect runs later, and could select what the operator has typed since the message appeared.
+  useLayoutEffect(() => {
     document.title = 'Sign in · Weir';
     input.current?.select();
   }, [problem]);
