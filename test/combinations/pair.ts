@@ -84,20 +84,20 @@ export class ReplicaPair {
     for (const { target, effect } of overrides) {
       const change = 'limit' in effect ? { limit: String(effect.limit) } : effect;
       const reply = await this.#setOverride(index, { target: { domain, ...target }, ...change });
-      const entries = target.entries ?? [];
-      for (const [, hits] of JSON.stringify(reply).matchAll(
-        /(\d+) rejected hits? no longer count/g,
-      ))
-        forgiven.push({ entries, hits: Number(hits) });
+      forgiven.push(...listForgiven(reply, target.entries ?? []));
     }
     // The earlier records are removed first, because an update keeps the fields that it does not name.
-    for (const limits of [
-      before.customers.map(({ entries }) => [formatEntries(entries), ''] as const),
-      customers.map(
-        (customer) => [formatEntries(customer.entries), formatCustomerLimit(customer)] as const,
-      ),
-    ]) {
-      if (limits.length > 0) await this.#setCustomerLimits(index, domain, new Map(limits));
+    for (const [records, format] of [
+      [before.customers, () => ''],
+      [customers, formatCustomerLimit],
+    ] as const) {
+      if (records[0] === undefined) continue;
+      const limits = records.map(
+        (record) => [formatEntries(record.entries), format(record)] as const,
+      );
+      const reply = await this.#setCustomerLimits(index, domain, new Map(limits));
+      // Only a change of a single record forgives hits.
+      forgiven.push(...listForgiven(reply, records[0].entries));
     }
     return forgiven;
   }
@@ -146,12 +146,12 @@ export class ReplicaPair {
     index: 0 | 1,
     domain: string,
     byDescriptor: ReadonlyMap<string, string>,
-  ): Promise<void> {
+  ): Promise<unknown> {
     const limits = [...byDescriptor].map(([descriptor, limit]) => ({ descriptor, limit }));
-    const { faults } = (await this.#write(index, 'SetStandingLimits', { domain, limits })) as {
-      faults: unknown[];
-    };
+    const reply = await this.#write(index, 'SetStandingLimits', { domain, limits });
+    const { faults } = reply as { faults: unknown[] };
     if (faults.length > 0) throw new Error(`invalid customer limits: ${JSON.stringify(faults)}`);
+    return reply;
   }
 
   #write(index: 0 | 1, method: string, request: object): Promise<unknown> {
@@ -171,6 +171,11 @@ export class ReplicaPair {
       }
     }
   }
+}
+
+function listForgiven(reply: unknown, entries: Forgiven['entries']): Forgiven[] {
+  const reports = JSON.stringify(reply).matchAll(/(\d+) rejected hits? no longer count/g);
+  return Array.from(reports, ([, hits]) => ({ entries, hits: Number(hits) }));
 }
 
 function formatCustomerLimit(customer: CustomerLimit): string {
