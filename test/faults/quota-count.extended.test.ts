@@ -3,6 +3,7 @@
  * Cheaper tests are test/simulation/simulation.test.ts and test/faults/quota-failover.test.ts.
  */
 import { expect, test } from 'vitest';
+import { createLimitsDirectory } from '../config/support.ts';
 import { pause, until } from '../support/child.ts';
 import { expectTiming } from '../support/timing.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
@@ -90,7 +91,9 @@ test(
   async () => {
     const rate: LeasedRule = { key: 'rate', unit: 'second', limit: 200, wanted: 500 };
     const count: LeasedRule = { key: 'few', unit: 'day', limit: 100, wanted: 250 };
-    const options = { rules: [rate, count], voters: 0, lessees: 1, env: () => PATIENT_ENV };
+    // Without a data directory, Redis would count these limits.
+    const env = { ...PATIENT_ENV, QUOTA_DATA_DIR: createLimitsDirectory() };
+    const options = { rules: [rate, count], voters: 0, lessees: 1, env: () => env };
     await using fixture = await GroupFixture.start(options);
     await ensureTimeInWindow(UNIT.seconds, 10);
     using load = await fixture.startLoad();
