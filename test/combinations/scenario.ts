@@ -9,7 +9,7 @@ import {
   generateOperatorState,
   generateRelease,
 } from './generate/actions.ts';
-import type { Domain } from './generate/limits-file.ts';
+import type { Domain, Route } from './generate/limits-file.ts';
 import type { Random } from './generate/random.ts';
 import {
   BILLING_DAY_KEY,
@@ -135,10 +135,14 @@ export class Scenario {
       ? this.#inFlight.splice(random.integer(0, this.#inFlight.length - 1), 1)
       : [];
     // While a domain is open or closed, a zero-hit check marks its rule only at the replica that receives it.
-    const routes = this.#domain.routes.map((route) =>
-      this.#oracle.operator.mode === null ? route : { ...route, paysAfterwards: false },
-    );
-    const domain = { ...this.#domain, routes };
+    const adapt = (route: Route): Route =>
+      this.#oracle.operator.mode === null ? route : { ...route, paysAfterwards: false };
+    const { routes, exemption } = this.#domain;
+    const domain = {
+      ...this.#domain,
+      routes: routes.map(adapt),
+      exemption: exemption && adapt(exemption),
+    };
     if (ended === undefined) return generateCall(random, domain);
     return generateRelease(random, domain, ended.call, ended.slot);
   }
