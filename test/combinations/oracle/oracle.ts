@@ -215,7 +215,10 @@ export class Oracle {
   observeForgiven({ entries, hits }: Forgiven): void {
     const { now } = this.#context;
     const client = formatEntries(stripBillingDay(entries));
+    const { fileLimits } = this.#match(entries, () => 0);
     const periods = this.usage.listForgivable(hits, now).filter(({ limit }) => {
+      // A shared counter does not have the client's own value.
+      if (fileLimits.some((own) => own.counted === limit.counted)) return true;
       const counted = limit.counted.split(',');
       return client.split(',').every((entry) => counted.includes(entry));
     });
