@@ -1,4 +1,4 @@
-/** The plan in force and the renewal date, and the usage page of docs/guides/customer-limits.md that shows them. */
+/** The effective plan and the renewal date, and the usage page of docs/guides/customer-limits.md that shows them. */
 // @module-tag slow
 import { compileFunction } from 'node:vm';
 import { expect, test } from 'vitest';
@@ -66,7 +66,7 @@ test("each limit renews in its own time zone, and a meter has its customer's pla
   });
 });
 
-test('a plan that the limits no longer define is not in force', async () => {
+test('a plan that the limits no longer define is not the effective plan', async () => {
   const shop = await startBilling([LIMITS]);
   await shop.store({ [ACME]: 'gold' });
   expect(await shop.get()).toMatchObject({ customer: { plan: 'gold' }, effectivePlan: '' });
