@@ -208,7 +208,8 @@ function planCheck(call: Call, limit: Limit, { isMarked, ...known }: Known): Che
     isNamedCost: isReported || hasNamedCost(call, index),
     appliesWithoutKey:
       isReported ||
-      (action === 'charge' ? isMarked && limit.kind !== 'concurrent' : action !== 'check'),
+      isRefund === true ||
+      (limit.kind !== 'concurrent' && (action === 'charge' ? isMarked : action === 'payment')),
     takenAt: slot?.takenAt,
   });
   if (limit.kind === 'concurrent') {
