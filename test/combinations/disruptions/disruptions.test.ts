@@ -16,7 +16,8 @@ import { SETUPS, SHORT_SETUPS } from './setups.ts';
 const CALLS_MIN = Number(process.env['COMBINATION_CALLS'] ?? 0);
 const IS_LONG = CALLS_MIN !== 0;
 const SIZE = IS_LONG ? { clients: 10, cycles: 4 } : { clients: 2, cycles: 1 };
-const BUG_ROUNDS_MAX = 5;
+/** A bug that needs a race, such as a window that ends during a script, shows in about every second round. */
+const BUG_ROUNDS_MAX = 8;
 const MAIN = fileURLToPath(new URL('./main.ts', import.meta.url));
 
 describeWithMovedClock('outages, reloads and commands', (faketime) => {
