@@ -20,6 +20,7 @@ import {
   listLostRequests,
   logIn,
   measureAllowedPercent,
+  readAbusers,
   runSteadyClients,
   WINDOW_MS,
 } from './fixtures/outage-clients.ts';
@@ -156,9 +157,10 @@ async function playCountedClients({ envoys }: Deployed) {
 }
 
 async function playOutage(deployed: Deployed, { also }: Scenario) {
-  const { redis, replicas } = deployed;
+  const { redis, replicas, envoys } = deployed;
   const wait = (windows: number) => pause(isLong ? windows * WINDOW_MS : 0);
   await wait(1.3);
+  await readAbusers(replicas, Object.keys(envoys));
   const victim = also === 'a killed replica' ? replicas.pop() : undefined;
   await Promise.all([redis.fail(), victim?.stop('SIGKILL')]);
   const failedAt = Date.now();

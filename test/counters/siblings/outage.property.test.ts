@@ -1,5 +1,5 @@
 /** Plays one client through an outage and two further windows, beside the same traffic without the outage. */
-import { describe, expect } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { testRounds } from '../../support/runner/rounds.ts';
 import { fc } from '../../support/seeded.ts';
 import { SimulatedFleet } from './simulated-fleet.ts';
@@ -94,4 +94,20 @@ describe.each(['fixed_window', 'sliding_window', 'token_bucket'])('with a %s', (
       { numRuns },
     ),
   );
+});
+
+test('an abuser that moves to replicas without its count gets one more burst, and no more', () => {
+  const rate = '{ unit: second, requests_per_unit: 10, algorithm: token_bucket }';
+  const countAllowed = (routes: number[]): number => {
+    using fleet = new SimulatedFleet(4, `[{ key: user, rate_limit: ${rate} }]`);
+    let allowed = 0;
+    for (let index = 0; index < 100; index += 1) {
+      fleet.advanceTo(50 * index);
+      if (index === 40) fleet.fail();
+      const route = index < 40 ? index % 2 : routes[index % routes.length]!;
+      if (fleet.send(route, 'user=ann') && index >= 40) allowed += 1;
+    }
+    return allowed;
+  };
+  expect([countAllowed([0, 1]), countAllowed([2, 3])]).toEqual([30, 39]);
 });
