@@ -1,6 +1,6 @@
-# The base image can be any Linux with `sh` and Node.js 20.15 or later on its PATH. The tag tracks the latest security
+# The base image can be any Linux with `sh` and Node.js 26 or later on its PATH. The tag tracks the latest security
 # fixes, and release builds pin its digest.
-ARG BASE=node:24-bookworm-slim
+ARG BASE=node:26-bookworm-slim
 # The build stage also needs npm.
 ARG BUILD_BASE=${BASE}
 
@@ -8,12 +8,10 @@ ARG BUILD_BASE=${BASE}
 FROM --platform=${BUILDPLATFORM} ${BUILD_BASE} AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
-COPY scripts/bundler-binding.mjs scripts/npm-command.mjs scripts/
 # The optional secret configures a private npm registry and isn't stored in the image:
 #   docker build --secret id=npmrc,src=$HOME/.npmrc .
 RUN --mount=type=secret,id=npmrc,target=/root/.npmrc \
-  npm ci --include=dev --include=optional --ignore-scripts \
-  && node scripts/bundler-binding.mjs
+  npm ci --include=dev --include=optional --ignore-scripts
 COPY tsconfig.json LICENSE ./
 COPY scripts/ scripts/
 COPY config/ config/

@@ -2,7 +2,7 @@
 version: 2
 updates:
   - package-ecosystem: npm
-    directories: [/, /tools, /tools/node, /tools/containers, /tools/mutation]
+    directories: [/, /tools, /tools/containers, /tools/mutation]
     schedule: { interval: weekly }
     groups:
       packages: { patterns: ["*"] }

@@ -29,6 +29,11 @@ const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.svg'];
 /** A start saves this file, and ignores its entries for changed code (src/runtime/bytecode.ts). */
 const BYTECODE_FILE = 'bytecode.cache';
 const CONSOLE_FOLDER = 'console';
+/** npm only warns about `engines`, and an older Node would fail later, such as in the middle of a reload. */
+const NODE_CHECK = `if (Number.parseInt(process.versions.node, 10) < 26) {
+  console.error('weir: this is Node.js ' + process.versions.node + '. Install Node.js 26 or later');
+  process.exit(2);
+}`;
 
 /**
  * Each chunk contains the module that `test` matches, and that module's imports. The service loads all of the chunks.
@@ -53,6 +58,18 @@ const moduleUrlPlugin = {
     const module = id.slice(SOURCE.length + 1).replace(/\.ts$/, '');
     if (ENTRIES.includes(module)) return null;
     return code.replaceAll('import.meta.url', `new URL('../${module}.js', import.meta.url).href`);
+  },
+};
+
+/**
+ * OpenTelemetry's gRPC exporter loads grpc-js through `createRequire`, which the bundler cannot follow. Its credentials
+ * would come from a second copy, which the bundled client refuses and which the image lacks.
+ */
+const lazyRequirePlugin = {
+  name: 'lazy-require',
+  transform: {
+    filter: { id: /@opentelemetry[\\/]otlp-grpc-exporter-base/ },
+    handler: (code) => code.replaceAll('(/* @__PURE__ */ __require())(', 'require('),
   },
 };
 
@@ -101,8 +118,8 @@ async function writeBundle(dist, plugins) {
     // Otherwise a chunk may import shared code from an entry point, and thereby run it.
     preserveEntrySignatures: 'strict',
     // Only the unbundled source calls `import.meta.resolve`.
-    transform: { target: 'node20.15', define: { 'import.meta.resolve': 'undefined' } },
-    plugins: [moduleUrlPlugin, ...plugins],
+    transform: { target: 'node26', define: { 'import.meta.resolve': 'undefined' } },
+    plugins: [moduleUrlPlugin, lazyRequirePlugin, ...plugins],
     // Both warnings report a missed optimization. A re-export cycle in @connectrpc/connect causes the second one.
     checks: { ineffectiveDynamicImport: false, ineffectiveChunkOptimization: false },
     onLog: failOnWarning,
@@ -112,6 +129,7 @@ async function writeBundle(dist, plugins) {
     // Only the bytecode of CommonJS can be saved after it has run (src/runtime/bytecode.ts).
     format: 'cjs',
     strict: true,
+    intro: ({ isEntry }) => (isEntry ? NODE_CHECK : ''),
     dynamicImportInCjs: false,
     // A chunk is as deep in dist/ as a module in src/<folder>/, so relative paths to config/ and package.json work.
     chunkFileNames: 'chunks/[name].js',

@@ -31,7 +31,6 @@ const STAGES = [
   ['lint', () => runTool(['oxlint', '--type-aware', '--deny-warnings'])],
   ['types', () => runTool(['tsc', '-p', '.', ...ONE_CHECKER])],
   ['console types', () => runTool(['tsc', '-p', 'src/console'])],
-  ['Node 20 types', () => runTool(['tsc', '-p', 'tools', ...ONE_CHECKER])],
   ['dead code', () => runTool(['knip', '--no-progress'])],
   ['format', () => runTool(['biome', 'ci', '--colors=off', '.'])],
   ['proto lint', () => runTool(['buf', 'lint'])],

@@ -1,7 +1,7 @@
 /**
  * A cross-process lock file. A process writes its ID to a file and hard-links that file to the lock's path, so the lock
  * is never empty. A lock is stale if it is too old or its owner has exited, and another process may then take it.
- * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
+ * This file runs before `npm ci`, so it imports no packages.
  */
 import {
   linkSync,

@@ -1,7 +1,7 @@
 /**
  * `node scripts/fetch-programs.mjs [GROUP...]`: finds or fetches the programs that a command needs, and records their
  * paths in .cache/programs.json for test/support/programs.ts. Without a group, it fetches every program that `.ci/run`
- * uses. This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
+ * uses. This file runs before `npm ci`, so it imports no packages.
  *
  * The script tries each program's sources in order. A program that is already recorded needs no subprocess or network
  * call. Tests cannot run without Redis. If another program is missing, its tests are skipped, or with CI=true, this
@@ -204,7 +204,7 @@ const PROGRAMS = {
     name: 'the grpc-go client',
     pin: GO_CLIENT,
     sources: [() => fromGoFolder(GO_CLIENT_SOURCES, join(CACHE, 'bin', GO_CLIENT))],
-    advice: 'Install Go 1.26 or newer to build it from source.',
+    advice: 'Install Go 1.27 or newer to build it from source.',
   },
   oldGrpcJs: {
     name: 'grpc-js 1.9 on Node 20',
@@ -216,7 +216,7 @@ const PROGRAMS = {
     name: 'the go-control-plane xDS server',
     pin: CONTROL_PLANE,
     sources: [() => fromGoFolder(CONTROL_PLANE_SOURCES, join(CACHE, 'bin', CONTROL_PLANE))],
-    advice: 'Install Go 1.26 or newer to build it from source.',
+    advice: 'Install Go 1.27 or newer to build it from source.',
   },
   chromium: {
     name: 'Chromium',
@@ -303,7 +303,7 @@ const GROUPS = {
   bench: ['redis', 'envoy', 'flood', 'weir0162'],
   console: ['redis', 'chromium'],
   demo: ['redis'],
-  // `.ci/run` fetches these during `npm ci`, because they need neither npm nor the project's Node.
+  // `.ci/run` fetches these during `npm ci`, because they need no npm package.
   early: [
     'envoy',
     'envoy136',

@@ -1,7 +1,6 @@
 /**
- * Installs missing packages, and a newer Node if the current one cannot run TypeScript. scripts/run.sh runs this file
- * first, so that every npm script works on a fresh clone.
- * This file must run on Node 20 before `npm ci`, so it is JavaScript and imports no packages.
+ * Installs missing packages. scripts/run.sh runs this file first, so that every npm script works on a fresh clone.
+ * This file runs before `npm ci`, so it imports no packages.
  *
  * npm writes node_modules/.package-lock.json last, so that file lists only completed installs, including manual ones.
  * An interrupted install is repeated. With `--runtime`, only a missing production dependency triggers an install.
@@ -10,9 +9,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { installBundlerBinding, lacksBundlerBinding } from './bundler-binding.mjs';
 import { withFileLock } from './exclusive.mjs';
-import { fetchNode, hasTypeScriptNode } from './node-for-clone.mjs';
 import { buildNpmCommand } from './npm-command.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -65,31 +62,17 @@ function install() {
   if (result.status === 0) return;
   const reason = result.error?.message ?? `exit code ${result.status ?? result.signal}`;
   throw new Error(
-    `npm ci failed (${reason}). Check that the npm registry is reachable, that this folder is ` +
+    `npm ci failed (${reason}). Check that Node.js is 26 or later, that the npm registry is reachable, that this folder is ` +
       'writable, and that package-lock.json is unchanged (git status). Then run the command again.',
   );
 }
 
-/** `npm start` builds Weir if it can, and otherwise runs the source. */
-function tryInstallBundlerBinding() {
-  try {
-    installBundlerBinding();
-  } catch (error) {
-    console.error(`weir: ${error.message}`);
-  }
-}
-
 /** @param {{ runtimeOnly?: boolean }} [options] */
 export async function installPackages({ runtimeOnly = false } = {}) {
-  const needsBinding = () => !runtimeOnly && lacksBundlerBinding();
-  if (isInstalled(runtimeOnly) && !needsBinding() && hasTypeScriptNode()) return;
+  if (isInstalled(runtimeOnly)) return;
   await withFileLock(join(ROOT, '.cache/install-packages.lock'), () => {
     // Another process may have installed the packages while this one waited for the lock.
-    const isFresh = !isInstalled(runtimeOnly);
-    if (isFresh) install();
-    if (needsBinding()) installBundlerBinding();
-    else if (isFresh) tryInstallBundlerBinding();
-    if (!hasTypeScriptNode()) fetchNode();
+    if (!isInstalled(runtimeOnly)) install();
   });
 }
 

@@ -21,12 +21,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, delimiter, dirname, join } from 'node:path';
-import { findProjectNode } from './node-for-clone.mjs';
+import { zstdDecompressSync } from 'node:zlib';
 import { buildNpmCommand } from './npm-command.mjs';
-
-/** A script that decompresses zstd. It runs on the Node that `findProjectNode` returns, because Node 20 lacks zstd. */
-const UNZSTD =
-  'fs.writeFileSync(process.argv[2], zlib.zstdDecompressSync(fs.readFileSync(process.argv[1])))';
 
 const CONDA_FORGE = 'https://conda.anaconda.org/conda-forge';
 /** Records which packages were unpacked into a folder. */
@@ -182,7 +178,7 @@ function unpackConda(file, folder) {
   run('python3', ['-m', 'zipfile', '-e', file, folder]);
   const packed = join(folder, `pkg-${basename(file, '.conda')}.tar.zst`);
   const content = `${packed}.tar`;
-  run(findProjectNode(), ['-e', UNZSTD, packed, content]);
+  writeFileSync(content, zstdDecompressSync(readFileSync(packed)));
   run('python3', ['-m', 'tarfile', '-e', content, folder]);
   for (const temporaryFile of [file, packed, content]) rmSync(temporaryFile);
 }
@@ -350,8 +346,7 @@ export function buildRelease(folder) {
   const flags = ['--ignore-scripts', '--prefer-offline', '--loglevel=error', '--prefix', folder];
   // The release needs its own bundler, because its build fails on any warning that a newer one adds.
   run(...buildNpmCommand(['ci', '--include=dev', '--include=optional', ...flags]));
-  for (const script of ['bundler-binding.mjs', 'build.mjs'])
-    run(findProjectNode(), [join(folder, 'scripts', script)]);
+  run(process.execPath, [join(folder, 'scripts/build.mjs')]);
   run(...buildNpmCommand(['prune', '--omit=dev', '--omit=optional', ...flags]));
   // This marks the build as complete for `isProgram`.
   chmodSync(path, 0o755);
@@ -396,7 +391,7 @@ function findFile(folder, name) {
   if (!existsSync(folder)) return null;
   const entries = readdirSync(folder, { withFileTypes: true, recursive: true });
   const found = entries.find((entry) => entry.isFile() && entry.name === name);
-  return found === undefined ? null : join(found.parentPath ?? found.path, found.name);
+  return found === undefined ? null : join(found.parentPath, found.name);
 }
 
 function findProgram(folder, name) {

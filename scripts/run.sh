@@ -13,8 +13,6 @@ if [ "$1" = --runtime ]; then
 else
   node "$scripts/install-packages.mjs"
 fi
-# The installation may have put a newer Node on the PATH, but the shell remembers where it found the old one.
-hash -r
 
 case $1 in --fetch=*)
   node "$scripts/fetch-programs.mjs" "${1#--fetch=}"

@@ -40,7 +40,7 @@ export async function installTools(folder = TOOLS) {
   });
 }
 
-/** Returns an environment whose PATH starts with the project's Node and tools. */
+/** Returns an environment whose PATH starts with the project's tools. */
 export function buildToolsEnv() {
   const binFolders = [join(ROOT, 'node_modules/.bin'), join(TOOLS, 'node_modules/.bin')];
   return {

@@ -8,7 +8,6 @@
  * or `customer_key`, or use one key both for a descriptor and in `starts_on`. The later file gets the
  * error.
  */
-import { groupBy } from '../core/group-by.ts';
 import { listCompositeKeys } from './descriptors/matchers.ts';
 import { MergedStartKeys } from './descriptors/starts-on.ts';
 import type { ChargeMode, ParsedLimits } from './parsed-limits.ts';
@@ -30,7 +29,7 @@ export function findCrossFileProblems(
   merge: boolean,
 ): ReadonlyMap<string, readonly Problem[]> {
   const problemsByFile = new Map<string, readonly Problem[]>();
-  for (const [domain, group] of groupBy(declarations, (declared) => declared.domain)) {
+  for (const [domain, group] of Map.groupBy(declarations, (declared) => declared.domain)) {
     if (group.length < 2) continue;
     if (merge) checkMergedFiles(group, problemsByFile);
     else {

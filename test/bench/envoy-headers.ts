@@ -110,7 +110,7 @@ function adapt(bootstrap: Bootstrap, tracing: Tracing): Bootstrap {
 
 function extractHeaderBlocks(bytes: Buffer): Buffer[] {
   const blocks: Buffer[] = [];
-  for (let start = CLIENT_PREFACE.length; start + FRAME_HEADER_BYTES <= bytes.length; ) {
+  for (let start = CLIENT_PREFACE.length; start + FRAME_HEADER_BYTES <= bytes.length;) {
     const end = start + FRAME_HEADER_BYTES + bytes.readUIntBE(start, 3);
     if (bytes[start + 3] === FrameType.HEADERS)
       blocks.push(bytes.subarray(start + FRAME_HEADER_BYTES, end));

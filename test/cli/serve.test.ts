@@ -53,7 +53,7 @@ test('rejects arguments instead of ignoring a directory', () => {
     code: 2,
     printed: [],
     errors: [
-      "weir: too many arguments for 'serve'. Expected 0 arguments but got 1.",
+      "weir: too many arguments for 'serve'. Expected 0 arguments but got 1: limits.",
       "Try 'weir serve --help'.",
     ],
   });

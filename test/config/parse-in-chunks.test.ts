@@ -65,16 +65,20 @@ describe('a valid file parsed in chunks', () => {
     expect(chunked).toStrictEqual(parseUnchunked('f', text));
   });
 
-  testRounds('gives the same result for any mix of styles', { short: 2, long: 15 }, (numRuns) => {
-    const picks = fc.array(fc.nat({ max: SHAPES.length - 1 }), { minLength: 1, maxLength: 20 });
-    fc.assert(
-      fc.property(picks, (pattern) => {
-        const text = `domain: d\ndescriptors:\n${body((i) => pattern[i % pattern.length] as number)}`;
-        expect(parseInSmallChunks('f', text)).toEqual(parseUnchunked('f', text));
-      }),
-      { numRuns },
-    );
-  });
+  testRounds(
+    'gives the same result for any mix of styles',
+    { short: 2, long: 15 },
+    async (numRuns) => {
+      const picks = fc.array(fc.nat({ max: SHAPES.length - 1 }), { minLength: 1, maxLength: 20 });
+      await fc.assert(
+        fc.property(picks, (pattern) => {
+          const text = `domain: d\ndescriptors:\n${body((i) => pattern[i % pattern.length] as number)}`;
+          expect(parseInSmallChunks('f', text)).toEqual(parseUnchunked('f', text));
+        }),
+        { numRuns },
+      );
+    },
+  );
 });
 
 /** Returns what a user sees: the sorted problems and the resulting configuration. */

@@ -58,18 +58,18 @@ function checkText(text: string): void {
 }
 
 describe('the parser handles', () => {
-  test('arbitrary characters', () => {
-    fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 200 }), checkText));
+  test('arbitrary characters', async () => {
+    await fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 200 }), checkText));
   });
 
-  test('random YAML fragments', { tags: 'slow' }, () => {
+  test('random YAML fragments', { tags: 'slow' }, async () => {
     const text = fc
       .array(fc.constantFrom(...FRAGMENTS), { maxLength: 40 })
       .map((list) => list.join(''));
-    fc.assert(fc.property(text, checkText), { numRuns: 500 });
+    await fc.assert(fc.property(text, checkText), { numRuns: 500 });
   });
 
-  test('a valid file with random edits', { tags: 'slow' }, () => {
-    fc.assert(fc.property(edits.map(applyEdits), checkText), { numRuns: 200 });
+  test('a valid file with random edits', { tags: 'slow' }, async () => {
+    await fc.assert(fc.property(edits.map(applyEdits), checkText), { numRuns: 200 });
   });
 });

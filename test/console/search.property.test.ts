@@ -57,7 +57,7 @@ const anyClient = fc.record({
 test('an exact match comes first, and is never cut', { tags: 'slow' }, async () => {
   const files = Object.fromEntries(DOMAINS.map((name) => [`${name}.yaml`, buildLimits(name)]));
   const anyWorld = fc.array(anyClient, { minLength: 30, maxLength: 60 });
-  for (const clients of fc.sample(anyWorld, WORLDS)) {
+  for (const clients of await fc.sample(anyWorld, { numRuns: WORLDS })) {
     const replica = await startAdminReplica({ files, redisPort: (await startOwnRedis()).port });
     const baseUrl = new URL(replica.url).origin;
     const transport = createConnectTransport({ baseUrl, useBinaryFormat: true });

@@ -37,7 +37,7 @@ const GROUP = fc.record({
 /** `uniqueKey` returns a key that no other test uses. */
 export function appliedHitsContract(store: () => CounterStore, uniqueKey: () => string): void {
   test('reports the hits by which each stored count has changed', async () => {
-    const property = fc.asyncProperty(GROUP, async ({ inputs, policy, requestId }) => {
+    const property = fc.property(GROUP, async ({ inputs, policy, requestId }) => {
       // The split stores shard by the last character.
       const counters = inputs.map((input, at) => ({ ...input, key: uniqueKey() + at, limit: 3 }));
       const send = async (

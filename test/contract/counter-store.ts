@@ -349,7 +349,7 @@ export function counterStoreContract(
       });
       const batches = fc.array(fc.array(someGroup, { maxLength: 8 }), { maxLength: 4 });
       await fc.assert(
-        fc.asyncProperty(batches, async (input) => {
+        fc.property(batches, async (input) => {
           const prefix = uniqueKey();
           const model = new Model();
           for (const batch of input) {

@@ -52,12 +52,12 @@ function send(store: CounterStore, charges: readonly Charge[], policy: ChargePol
 }
 
 for (const policy of ['ALL_OR_NOTHING', 'STOP_WHEN_OVER'] as const)
-  testRounds(`${policy} matches an atomic store`, { short: 15, long: 100 }, (numRuns) => {
+  testRounds(`${policy} matches an atomic store`, { short: 15, long: 100 }, async (numRuns) => {
     const request = fc.uniqueArray(fc.tuple(fc.nat(3), fc.integer({ min: -1, max: 3 })), {
       selector: ([key]) => key,
       minLength: 1,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(request, { minLength: 10, maxLength: 30 }), (requests) => {
         const [atomic, shards] = [new MemoryCounterStore({ now }), new MemoryCounterStore({ now })];
         const refunded: string[] = [];

@@ -247,7 +247,7 @@ runtime_type = "io.containerd.runc.v2"
 
 /** Polls until the condition is true. An exception counts as false. */
 export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  for (const deadline = Date.now() + STARTED_MS_MAX; ; ) {
+  for (const deadline = Date.now() + STARTED_MS_MAX; ;) {
     let reason: unknown = 'the condition stayed false';
     try {
       if (await condition()) return;

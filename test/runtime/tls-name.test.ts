@@ -1,13 +1,10 @@
 import { expect, test } from 'vitest';
 import { encodeTlsName } from '../../src/runtime/tls-name.ts';
-import { stubNodeVersion } from '../support/runner/node-version.ts';
 
 test.each([
-  ['24.0.0', '10.0.0.1', '10.0.0.1'],
-  ['25.0.0', '10.0.0.1', '10.0.0.1.address.invalid'],
-  ['26.0.0', 'fd00::1', 'fd00--1.address.invalid'],
-  ['26.0.0', 'weir.test', 'weir.test'],
-])('on Node %s, the SNI for %s is %s', (version, host, name) => {
-  stubNodeVersion(version);
+  ['10.0.0.1', '10.0.0.1.address.invalid'],
+  ['fd00::1', 'fd00--1.address.invalid'],
+  ['weir.test', 'weir.test'],
+])('the SNI for %s is %s', (host, name) => {
   expect(encodeTlsName(host)).toBe(name);
 });

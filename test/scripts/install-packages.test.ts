@@ -1,7 +1,5 @@
-import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { findMissingPackages } from '../../scripts/install-packages.mjs';
-import { hasTypeScriptNode, runsTypeScript } from '../../scripts/node-for-clone.mjs';
 
 const LOCK = {
   packages: {
@@ -26,28 +24,4 @@ test.each([
   );
   const installed = versions === null ? null : { packages: Object.fromEntries(entries) };
   expect(findMissingPackages(LOCK, installed, { runtimeOnly })).toEqual(missing);
-});
-
-test.each([
-  ['v20.20.2', false],
-  ['v22.17.1', false],
-  ['v22.18.0', true],
-  ['v23.5.0', false],
-  ['v23.6.0', true],
-  ['v24.0.0', true],
-  ['26.1.0', true],
-])('Node %s runs TypeScript without a flag: %s', (version, expected) => {
-  expect(runsTypeScript(version)).toBe(expected);
-});
-
-test('the Node in node_modules does not count after an install has removed it', () => {
-  const localNode = fileURLToPath(new URL('../../node_modules/own-node/bin/node', import.meta.url));
-  expect(hasTypeScriptNode({ version: 'v24.1.0', execPath: localNode }, false)).toBe(false);
-  expect(hasTypeScriptNode({ version: 'v24.1.0', execPath: localNode }, true)).toBe(true);
-  expect(hasTypeScriptNode({ version: 'v24.1.0', execPath: '/usr/bin/node' }, false)).toBe(true);
-  expect(hasTypeScriptNode({ version: 'v20.20.2', execPath: '/usr/bin/node' }, false)).toBe(false);
-});
-
-test('the tests run on a Node that runs TypeScript', () => {
-  expect(runsTypeScript(process.version)).toBe(true);
 });

@@ -125,7 +125,7 @@ class RateRun {
     const fleet = this.#fleet;
     const commandsBefore = fleet.outcomes.length;
     this.#totals = { allowed: 0, ideal: 0, requests: 0 };
-    for (const end = fleet.now + durationMs; fleet.now < end; ) {
+    for (const end = fleet.now + durationMs; fleet.now < end;) {
       fleet.now += STEP_MS;
       this.#level = Math.max(0, this.#level - (this.#case.limit * STEP_MS) / 1000);
       if (fleet.now % TICK_MS === 0) fleet.tick();

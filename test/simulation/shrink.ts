@@ -45,7 +45,7 @@ async function removeChunks(
   fails: (keep: number[]) => Promise<boolean>,
 ): Promise<number[]> {
   let left = kept;
-  for (let from = 0; from < left.length; ) {
+  for (let from = 0; from < left.length;) {
     const without = [...left.slice(0, from), ...left.slice(from + size)];
     if (await fails(without)) left = without;
     else from += size;

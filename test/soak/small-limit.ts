@@ -66,7 +66,7 @@ export class SmallLimit {
 
   async #exhaust({ target }: Replica): Promise<void> {
     using client = new RlsClient(target.port, EVENT_MS_MAX);
-    for (let rejections = 0; rejections < FINAL_REJECTIONS && this.served <= SMALL_LIMIT; ) {
+    for (let rejections = 0; rejections < FINAL_REJECTIONS && this.served <= SMALL_LIMIT;) {
       const isServed = await this.#send(client);
       rejections = isServed || this.#phase !== 'after' ? 0 : rejections + 1;
       await pause(INTERVAL_MS);

@@ -2,7 +2,7 @@
  * The source of every seed in the tests. The seed is fixed, so no run fails by chance. `TEST_SEED` selects another one, and
  * `npm run test:seeds` runs every test that imports this file (directly or not) with a random `TEST_SEED`.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** The largest seed that every generator in the tests accepts. */
 const SEED_MAX = 2 ** 31 - 2;

@@ -3,7 +3,7 @@
  * is rewritten to `page.js?module=ID`. Only the entry point and its transitive imports are served.
  */
 import { readFile } from 'node:fs/promises';
-import nodeModule from 'node:module';
+import { stripTypeScriptTypes } from 'node:module';
 
 const ROOT = new URL('../../../', import.meta.url).href;
 const ENTRY = new URL('../../console/main.ts', import.meta.url).href;
@@ -12,9 +12,6 @@ const IMPORT =
   /^((?:import|export)\s*(?:\{[^}]*\}|\*(?:\s*as\s+\w+)?|\w+)\s*from\s*|import\s*)['"]([^'"]+)['"]/gm;
 /** Node resolves these packages to CommonJS, which browsers cannot load. */
 const ES_MODULE_BUILDS = new Map([['uplot', 'uplot/dist/uPlot.esm.js']]);
-
-/** The cast is safe: every Node version that can run this TypeScript file has `stripTypeScriptTypes`. */
-const stripper = nodeModule as unknown as { stripTypeScriptTypes(code: string): string };
 
 let modules: Promise<ReadonlyMap<string, Buffer>> | null = null;
 
@@ -33,7 +30,7 @@ async function loadModules(): Promise<ReadonlyMap<string, Buffer>> {
   const urls = new Set([ENTRY]);
   for (const url of urls) {
     const text = await readFile(new URL(url), 'utf8');
-    const code = url.endsWith('.ts') ? stripper.stripTypeScriptTypes(text) : text;
+    const code = url.endsWith('.ts') ? stripTypeScriptTypes(text) : text;
     const rewritten = code.replace(IMPORT, (_match, head: string, specifier: string) => {
       const imported = specifier.startsWith('.')
         ? new URL(specifier, url).href

@@ -164,13 +164,8 @@ export function discardBufferedBody(request: IncomingMessage): void {
 
 /**
  * Frees a buffer's memory immediately, by transferring it to an empty ArrayBuffer. The garbage collector would let tens
- * of MiB accumulate first, which takes one second in a flood of large bodies. On Node 20 this does nothing.
+ * of MiB accumulate first, which takes one second in a flood of large bodies.
  */
 function free({ buffer, length }: Buffer): void {
-  if (buffer.byteLength === length) (buffer as Transferable).transfer?.(0);
-}
-
-/** ArrayBuffer has `transfer` since Node 21. */
-interface Transferable {
-  readonly transfer?: (bytes: number) => unknown;
+  if (buffer.byteLength === length) (buffer as ArrayBuffer).transfer(0);
 }

@@ -1,6 +1,5 @@
 /** Keeps what follows from the record of edits between polls, because a week of edits takes long to index. */
 import { isDeepStrictEqual } from 'node:util';
-import { groupBy } from '../../core/group-by.ts';
 import { type LimitsEdit, listAllChanges } from '../../core/limits-edit.ts';
 import { pace } from '../../runtime/pacer.ts';
 import type { Watch } from '../replica/replica.ts';
@@ -28,8 +27,8 @@ export async function updateChangeIndex(
     const known = new Set(index.edits);
     if (edits.every((edit) => known.has(edit))) return index;
   }
-  const editsByDomain = groupBy(edits, ({ domain }) => domain);
-  const cutsByDomain = groupBy(unlistedCuts, ({ domain }) => domain);
+  const editsByDomain = Map.groupBy(edits, ({ domain }) => domain);
+  const cutsByDomain = Map.groupBy(unlistedCuts, ({ domain }) => domain);
   const changes = new Map<string, LastChange>();
   const latest = new Map<string, readonly [string, LastChange]>();
   for (const [domain, own] of editsByDomain) {

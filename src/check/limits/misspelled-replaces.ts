@@ -5,7 +5,6 @@
 import type { ParsedLimits } from '../../config/parsed-limits.ts';
 import type { Position, Problem } from '../../config/problem.ts';
 import { editDistance } from '../../core/edit-distance.ts';
-import { groupBy } from '../../core/group-by.ts';
 import { type LimitConfig, listLimits } from '../../core/rules/limits-file.ts';
 
 /** Each unknown name is compared with many of its domain's names. Later names are not checked. */
@@ -23,7 +22,7 @@ interface LocatedLimit {
 
 /** `files` must be valid. Each warning points at the limit's top-level descriptor. */
 export function findMisspelledReplaces(files: readonly ParsedLimits[]): Problem[] {
-  return [...groupBy(files, ({ domain }) => domain ?? '').values()].flatMap((group) => [
+  return [...Map.groupBy(files, ({ domain }) => domain ?? '').values()].flatMap((group) => [
     ...checkDomain(group.flatMap(locateLimits)),
   ]);
 }
@@ -38,7 +37,7 @@ function locateLimits(parsed: ParsedLimits): LocatedLimit[] {
 
 function* checkDomain(limits: readonly LocatedLimit[]): Generator<Problem> {
   const names = new Set(limits.map(({ limit }) => limit.name));
-  const byNumbers = groupBy([...names], extractNumbers);
+  const byNumbers = Map.groupBy([...names], extractNumbers);
   let comparisons = 0;
   for (const { limit, parsed, topLevelIndex } of limits) {
     for (const unknown of limit.replaces) {

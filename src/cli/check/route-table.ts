@@ -1,7 +1,6 @@
 /** Lists the routes of `weir check --envoy`, grouped by what they send. Long text is wrapped, never cut. */
 
 import type { DescriptorReport, RouteReport } from '../../check/envoy/check-envoy.ts';
-import { groupBy } from '../../core/group-by.ts';
 import { escapeInvisible } from '../../core/visible-text.ts';
 
 const WIDTH = 120;
@@ -35,7 +34,7 @@ export function wrap(text: string, first: string, indent: string): string[] {
 
 export function formatRoutes(routes: readonly RouteReport[]): string[] {
   const isDetailed = routes.length <= DETAILED_ROUTES_MAX;
-  const groups = groupBy(routes, ({ descriptors, unverified }) =>
+  const groups = Map.groupBy(routes, ({ descriptors, unverified }) =>
     JSON.stringify([
       isDetailed
         ? descriptors
@@ -44,7 +43,7 @@ export function formatRoutes(routes: readonly RouteReport[]): string[] {
     ]),
   );
   const namesakes = new Set(
-    [...groupBy(routes, formatHost)].flatMap(([host, own]) =>
+    [...Map.groupBy(routes, formatHost)].flatMap(([host, own]) =>
       own.some(({ file }) => file !== own[0]?.file) ? host : [],
     ),
   );
@@ -60,7 +59,7 @@ const formatHost = ({ listenerKind, listener, virtualHost }: RouteReport): strin
 
 /** `namesakes` are the hosts that several files define. */
 function formatNames(routes: readonly RouteReport[], namesakes: ReadonlySet<string>): string[] {
-  const hosts = groupBy(routes.slice(0, ROUTES_SHOWN_MAX), (route) => {
+  const hosts = Map.groupBy(routes.slice(0, ROUTES_SHOWN_MAX), (route) => {
     const host = formatHost(route);
     return namesakes.has(host) ? `${host} in ${route.file}` : host;
   });
@@ -141,7 +140,7 @@ function formatLimit(
 /** `item` has the cost and conditions, which apply to all of the descriptor's limits. */
 function listRows(descriptor: DescriptorReport, item: string): Row[] {
   const { suppliesLimit, limits, limitCount, partial, knownDomain } = descriptor;
-  const namesakes = groupBy(limits, ({ displayName }) => displayName);
+  const namesakes = Map.groupBy(limits, ({ displayName }) => displayName);
   const rows = limits.map((limit) => {
     // A partner's rule is often a copy of the general one, so only its path says whose limit it is.
     const label = namesakes.get(limit.displayName)?.length === 1 ? limit.displayName : limit.rule;

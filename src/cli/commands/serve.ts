@@ -26,11 +26,9 @@ export const serveCommand: CommandSpec = {
 export async function serve(): Promise<void> {
   const { execPath, execArgv, argv, env } = process;
   const missing = listMissingV8Options([...execArgv, env['NODE_OPTIONS'] ?? ''].join(' '));
-  // execve would break an IPC channel to the parent. It throws on Windows, and is undefined before Node 22.15.
-  if (missing.length > 0 && process.send === undefined && process.platform !== 'win32') {
-    const { execve } = process as Partial<ProcessWithExecve>;
-    execve?.(execPath, [execPath, ...missing, ...execArgv, ...argv.slice(1)], env);
-  }
+  // execve would break an IPC channel to the parent. It is not available on Windows.
+  if (missing.length > 0 && process.send === undefined && process.platform !== 'win32')
+    process.execve?.(execPath, [execPath, ...missing, ...execArgv, ...argv.slice(1)], env);
   await import('../../main.ts');
 }
 
@@ -44,8 +42,4 @@ export function listMissingV8Options(options: string): string[] {
     ...(has('--v8-pool-size') ? [] : [ONE_BACKGROUND_THREAD]),
     ...(hasSemiSpace ? [] : [SEMI_SPACE]),
   ];
-}
-
-interface ProcessWithExecve {
-  execve(file: string, args: readonly string[], env: NodeJS.ProcessEnv): never;
 }

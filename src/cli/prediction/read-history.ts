@@ -3,7 +3,6 @@ import { timestampMs } from '@bufbuild/protobuf/wkt';
 import type { Client } from '@connectrpc/connect';
 import type { ChangedRule, ChangedRules } from '../../check/limits/prediction/changed-rules.ts';
 import { computePastEffect, type PastEffect } from '../../check/limits/prediction/past-effect.ts';
-import { groupBy } from '../../core/group-by.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import type { TrafficService } from '../../gen/weir/admin/v1/traffic_pb.ts';
 import { ApiError } from '../errors.ts';
@@ -39,7 +38,10 @@ export async function readHistory(
 ): Promise<EditHistory> {
   const effects = new Map<Rule, PastEffect>();
   const unsettled: UnsettledLimit[] = [];
-  const tightened = groupBy(changed.tightened, ({ domain, before }) => `${domain} ${before.path}`);
+  const tightened = Map.groupBy(
+    changed.tightened,
+    ({ domain, before }) => `${domain} ${before.path}`,
+  );
   let failure: string | null = null;
   try {
     for (const [domain, wanted] of splitIntoCalls(changed)) {

@@ -133,7 +133,7 @@ function createFailure(lines: LineCounter, offset: number, message: string): Yam
 
 export function indexLines(text: string): LineCounter {
   const lines = new LineCounter();
-  for (let start = 0; start !== -1; ) {
+  for (let start = 0; start !== -1;) {
     lines.addNewLine(start);
     const end = text.indexOf('\n', start);
     start = end === -1 ? -1 : end + 1;

@@ -162,7 +162,7 @@ function parseIPv6(text: string): string | null {
   let groups = '';
   /** The gap is `::`. -1 if there is none. */
   let groupsBeforeGap = -1;
-  for (let index = 0; index < end; ) {
+  for (let index = 0; index < end;) {
     if (text.startsWith('::', index)) {
       if (groupsBeforeGap >= 0) return null;
       groupsBeforeGap = groups.length;

@@ -184,7 +184,7 @@ export function splitOverrides(text: string): StoredOverrides | null {
   const { seen } = JSON.parse(envelope) as { seen?: unknown };
   const { overrides, ...rest } = set;
   const pieces = overrides.map(formatOverrideJson);
-  for (let position = start; position < end; ) {
+  for (let position = start; position < end;) {
     const next = text.indexOf(OVERRIDE_SEPARATOR, position);
     const stop = next === -1 ? end : Math.min(next, end);
     pieces.push(text.slice(position, stop));

@@ -139,7 +139,7 @@ export class RecordTable {
   /** Yields the stream entries between two IDs, including both. */
   async *readEntries(firstId: string, lastId: string): AsyncGenerator<Entry> {
     if (lastId === '') return;
-    for (let from = firstId || '-'; ; ) {
+    for (let from = firstId || '-'; ;) {
       const args = [this.keys.stream, from, lastId, 'COUNT', ENTRIES_PER_CALL];
       const entries = ((await this.#redis.call('XRANGE', args)) as RawEntry[]).map(parseEntry);
       yield* entries;

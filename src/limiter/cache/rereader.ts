@@ -45,7 +45,7 @@ export class Rereader {
     for (const source of scanned) this.#unscanned.add(source);
     if (this.#isRunning) return;
     this.#isRunning = true;
-    for (let retries = 0; retries <= RETRIES_MAX; ) {
+    for (let retries = 0; retries <= RETRIES_MAX;) {
       const batch = Array.from({ length: BATCH_SIZE }, () => this.#takeKey() ?? []).flat();
       if (batch.length === 0) break;
       const isOutage = await this.#read(batch.flatMap((key) => this.#recall(key)));

@@ -234,8 +234,7 @@ function buildServerOptions(options: RpcServerOptions): ServerOptions {
 
 /**
  * By default, Node closes a connection after a burst of 1,000 canceled calls, which fails its other calls too. grpc-js
- * has no option for that limit, but it passes its private `commonServerOptions` to `http2.createServer`. Node 20
- * ignores the two options set here.
+ * has no option for that limit, but it passes its private `commonServerOptions` to `http2.createServer`.
  */
 function raiseResetLimit(server: Server): void {
   Object.assign(server['commonServerOptions'], {

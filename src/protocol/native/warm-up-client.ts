@@ -86,7 +86,7 @@ class WarmUpClient {
       encodeTableEntry('grpc-timeout', `${pattern.timeoutMs}m`),
       encodeTableEntry('x-envoy-internal', 'true'),
     ]);
-    socket.on('data', (bytes) => this.#read(bytes));
+    socket.on('data', (bytes: Buffer) => this.#read(bytes));
   }
 
   /** The server's SETTINGS then start the first calls. */

@@ -22,7 +22,7 @@ export function isFinishedWork(
   end: number,
   includesCosts: boolean,
 ): boolean {
-  for (let offset = start, descriptorEnd = start; offset < end; ) {
+  for (let offset = start, descriptorEnd = start; offset < end;) {
     const isInDescriptor = offset < descriptorEnd;
     const tag = bytes[offset++] as number;
     // A varint follows every tag of the request: the field's value or its length.

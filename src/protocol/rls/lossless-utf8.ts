@@ -15,7 +15,7 @@ export function decodeLossless(bytes: Uint8Array, start: number, end: number): s
   // No character has more UTF-16 code units than UTF-8 bytes.
   const units = new Uint16Array(end - start);
   let length = 0;
-  for (let offset = start; offset < end; ) {
+  for (let offset = start; offset < end;) {
     const lead = bytes[offset] as number;
     if (lead < 0x80) {
       units[length++] = lead;

@@ -37,7 +37,7 @@ export class ClientTrust {
   }
 
   /**
-   * Node returns a client's intermediate certificates only once, and Node 24 discards them itself before
+   * Node returns a client's intermediate certificates only once, and discards them itself before
    * `secureConnection`. `keylog` is the only earlier event that provides the socket, so this listens to it and ignores
    * the key. Call this before the server accepts connections.
    */

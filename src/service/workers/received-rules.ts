@@ -9,7 +9,6 @@ import { intern } from '../../core/intern.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import { Deferred } from './deferred.ts';
 import type { DomainRevision, RulesCommand } from './protocol.ts';
 
 export interface ReceivedRulesOptions {
@@ -39,7 +38,7 @@ export class ReceivedRuleSource implements RuleSource {
   #prepared: PreparedRules | null = null;
   #current: RuleSet | null = null;
   #compileQueue: Promise<void> = Promise.resolve();
-  readonly #firstCommit = new Deferred<undefined>();
+  readonly #firstCommit = Promise.withResolvers<undefined>();
   isInitialized = false;
 
   constructor(options: ReceivedRulesOptions) {

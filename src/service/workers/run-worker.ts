@@ -41,7 +41,7 @@ export async function runWorker({ number, stopMsMax, compose }: RunWorkerOptions
   try {
     // This call loads the time zone data. Loading takes about 16 ms, which would block requests if done later.
     isTimeZone('UTC');
-    let rules: ReceivedRuleSource | null = null;
+    let rules = null as ReceivedRuleSource | null;
     const composed = await compose({
       number,
       rules: (options) => {

@@ -19,7 +19,6 @@ import {
   type SideListener,
 } from '../service.ts';
 import type { AcceptPort } from './accept-port.ts';
-import { Deferred } from './deferred.ts';
 import { HEARTBEAT_INTERVAL_MS, type WorkerReport } from './protocol.ts';
 import { RESTART_DELAY_MS_MAX, type RestartPolicy } from './restart-policy.ts';
 import type { RuleRollout } from './rule-rollout.ts';
@@ -60,9 +59,9 @@ export class Supervisor implements WorkerListener {
   readonly #restartTimers = new Set<NodeJS.Timeout>();
   /** Workers that reported a startup failure. */
   readonly #failedToStart = new WeakSet<WorkerChild>();
-  readonly #allServing = new Deferred<undefined>();
-  readonly #allExited = new Deferred<undefined>();
-  readonly #exitCode = new Deferred<number>();
+  readonly #allServing = Promise.withResolvers<undefined>();
+  readonly #allExited = Promise.withResolvers<undefined>();
+  readonly #exitCode = Promise.withResolvers<number>();
   #heartbeatTimer: NodeJS.Timeout | undefined;
   #isStarted = false;
   #isStopping = false;

@@ -46,7 +46,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
     doc: 'Port of the gRPC rate limit service that Envoy calls.',
   }),
   path('GRPC_UDS', '', {
-    doc: 'Unix socket for gRPC. Replaces `GRPC_HOST:GRPC_PORT`. On Linux with Node.js 22 or later, `@name` is an abstract socket.',
+    doc: 'Unix socket for gRPC. Replaces `GRPC_HOST:GRPC_PORT`. On Linux, `@name` is an abstract socket.',
   }),
   choice('GRPC_LISTENER', 'native', ['native', 'grpc-js'], {
     origin: 'weir',

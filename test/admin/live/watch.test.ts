@@ -184,11 +184,11 @@ test('reports dropped lines, idle periods and usage errors', { tags: 'slow' }, a
   ];
   const results = await Promise.all(invalidArgs.map((args) => replica.weir(...args)));
   expect(results.map(([code, text]) => [code, text])).toEqual([
-    [2, "weir: too many arguments for 'tail'. Expected 2 arguments but got 3."],
+    [2, "weir: too many arguments for 'tail'. Expected 2 arguments but got 3: shop, user=ann, x."],
     [2, 'weir: --over and --degraded cannot be combined'],
     [2, "weir: invalid --rate '0': expected an integer from 1 to 1000"],
-    [2, "weir: too many arguments for 'top'. Expected 1 argument but got 2."],
-    [2, "weir: too many arguments for 'status'. Expected 0 arguments but got 1."],
+    [2, "weir: too many arguments for 'top'. Expected 1 argument but got 2: shop, x."],
+    [2, "weir: too many arguments for 'status'. Expected 0 arguments but got 1: x."],
   ]);
 });
 

@@ -101,8 +101,8 @@ describe('an invalid quota', () => {
     expect(config).toBeNull();
   });
 
-  test('is any word other than leased', { tags: 'slow' }, () => {
-    fc.assert(
+  test('is any word other than leased', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.stringMatching(/^[a-zA-Z_ ]{0,9}$/), (word) => {
         const errors = listProblems(fileWithLimit(`{${HOUR}, quota: "${word}"}`));
         expect(errors.length).toBe(word.toLowerCase() === 'leased' ? 0 : 1);

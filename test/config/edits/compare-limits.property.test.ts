@@ -13,8 +13,8 @@ testRounds(
   'the diff and the status miss no edit that the limiter shows',
   ROUNDS,
   async (numRuns) => {
-    const numbers = fc.noBias(fc.infiniteStream(fc.nat()));
-    const property = fc.asyncProperty(numbers, fc.context(), async (stream, context) => {
+    const numbers = fc.noBias(fc.iterator(fc.nat(), { minLength: Infinity }));
+    const property = fc.property(numbers, fc.context(), async (stream, context) => {
       const generator = new EditGenerator(stream);
       const before = generator.createFile();
       const after = copy(before);

@@ -11,11 +11,10 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { ServerCredentials, status } from '@grpc/grpc-js';
-import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { XdsTls } from '../../../src/config/xds/stream.ts';
 import { readPem, resolvePem } from '../../protocol/tls/pems.ts';
 import { closeAfterTest } from '../../support/runner/closing.ts';
-import { stubNodeVersion } from '../../support/runner/node-version.ts';
 import { createLimitsDirectory } from '../support.ts';
 import { startControlPlane } from './control-plane.ts';
 import { FedReplica, RETRY_MS, toResources, useManualClock, waitUntil } from './fed-replica.ts';
@@ -44,7 +43,7 @@ test('each stream sends the headers, reports why it ended, and closes its connec
   const server = closeAfterTest(createHttp2Server().listen(0, '127.0.0.1'));
   const calls: [ServerHttp2Stream, IncomingHttpHeaders][] = [];
   let connectionCount = 0;
-  server.on('stream', (stream, fields) =>
+  server.on('stream', (stream: ServerHttp2Stream, fields) =>
     calls.push([stream.on('error', () => {}).resume(), fields]),
   );
   server.on('session', (session) => {
@@ -100,8 +99,6 @@ test('a feed that closes while it connects reports nothing, and cannot be starte
 describe('with TLS', () => {
   const readCas = (name: string) => () => [String(readPem(name))];
   const OTHER_CA = 'intermediate/root';
-  // On this version, an address is verified under an encoded name.
-  beforeEach(() => stubNodeVersion('26.0.0'));
 
   test.each<[string, string, Partial<XdsTls>, RegExp]>([
     ['a custom CA', 'server', { systemCas: readCas(OTHER_CA) }, /^connected/],
@@ -173,7 +170,7 @@ describe('with TLS', () => {
     ['dns:///127.0.0.1:PORT', '127.0.0.1.address.invalid'],
     ['ipv4:127.0.0.1:PORT,127.0.0.1:PORT', '127.0.0.1.address.invalid'],
     ['unix:SOCKET', 'localhost'],
-  ])('on Node 26, the server name for %s is %s', async (target, expected) => {
+  ])('the server name for %s is %s', async (target, expected) => {
     const names: string[] = [];
     const server = createServer({
       SNICallback: (name, finish) => {

@@ -52,8 +52,8 @@ describe('invariants', () => {
     fc.record({ do: fc.constant('healthy' as const) }),
   );
 
-  it('ignores results from an earlier epoch, and never gets stuck half-open', () => {
-    fc.assert(
+  it('ignores results from an earlier epoch, and never gets stuck half-open', async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 200 }),
         fc.double({ min: 0, max: 0.99, noNaN: true }),

@@ -51,8 +51,8 @@ describe('an encoded event', () => {
     );
   });
 
-  it('decodes to the same event', () => {
-    fc.assert(
+  it('decodes to the same event', async () => {
+    await fc.assert(
       fc.property(anyEvent, (event) => {
         expect(decodeEvent(encodeEvent(event))).toEqual({ event });
       }),
@@ -105,8 +105,8 @@ describe('an encoded event', () => {
     });
   });
 
-  it('is rejected without throwing for arbitrary fields', () => {
-    fc.assert(
+  it('is rejected without throwing for arbitrary fields', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.string({ unit: anyCharacter })), (fields) => {
         expect(decodeEvent(['v', '1', ...fields])).toHaveProperty('problem');
       }),

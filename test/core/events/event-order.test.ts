@@ -65,9 +65,9 @@ describe('EventOrder', () => {
     expect(order.bufferedCount).toBe(BUFFERED_EVENTS_MAX);
   });
 
-  it('releases each event once and in order if it arrives within the window', () => {
+  it('releases each event once and in order if it arrives within the window', async () => {
     const arrival = fc.tuple(fc.integer({ min: 0, max: 5000 }), fc.nat(WINDOW_MS - 1));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(arrival, { maxLength: 60 }), (events) => {
         const arrivals = events
           .map(([happened, delay]): Arrival => [happened, happened + delay])

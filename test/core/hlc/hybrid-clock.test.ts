@@ -35,8 +35,8 @@ describe('timestamp format', () => {
     expect(parseHybridTime(text)).toEqual(time);
   });
 
-  it('sorts chronologically and parses back to the same timestamp', () => {
-    fc.assert(
+  it('sorts chronologically and parses back to the same timestamp', async () => {
+    await fc.assert(
       fc.property(anyTime, anyTime, (a, b) => {
         const [textA, textB] = [formatHybridTime(a), formatHybridTime(b)];
         expect(Math.sign(compareTimes(a, b))).toBe(textA < textB ? -1 : textA > textB ? 1 : 0);
@@ -176,8 +176,8 @@ const anyStep = fc.record({
 });
 
 describe('clocks of several replicas', () => {
-  it('timestamps increase and respect causality', () => {
-    fc.assert(
+  it('timestamps increase and respect causality', async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 200 }), (steps) => {
         const replicas = [0, 1, 2].map((shift) => ({
           clock: new HybridClock(),
@@ -204,8 +204,8 @@ describe('clocks of several replicas', () => {
     );
   });
 
-  it('no timestamp exceeds the highest wall clock reading by more than the maximum offset', () => {
-    fc.assert(
+  it('no timestamp exceeds the highest wall clock reading by more than the maximum offset', async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 200 }), (steps) => {
         const clocks = [new HybridClock(), new HybridClock(), new HybridClock()];
         const walls = [NOW, NOW + 300, NOW - 5000];
@@ -222,8 +222,8 @@ describe('clocks of several replicas', () => {
     );
   });
 
-  it('a message preserves causality for any skew up to the maximum offset', () => {
-    fc.assert(
+  it('a message preserves causality for any skew up to the maximum offset', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: -500, max: OFFSET_MS_MAX }), fc.nat(50), (skew, n) => {
         const [sender, receiver] = [new HybridClock(), new HybridClock()];
         const cause = tickRepeatedly(sender, n + 1, NOW + skew);

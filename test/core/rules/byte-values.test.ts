@@ -56,7 +56,7 @@ describe('the counter of a non-UTF-8 value', () => {
     expect(computeKey([USER], [entry('user', 'b\u00ffb')], format)).toBe(textKey);
   });
 
-  it('never collides with that of other bytes or of valid text', { tags: 'slow' }, () => {
+  it('never collides with that of other bytes or of valid text', { tags: 'slow' }, async () => {
     const text = fc
       .array(fc.constantFrom('%', '.', ',', '=', '\u00ff', '\u00c3', '\udcff', '\udcc3', '😀'), {
         maxLength: 5,
@@ -72,7 +72,7 @@ describe('the counter of a non-UTF-8 value', () => {
       domain.match({ ...testDescriptor('', override), entries: all }, check);
       return check.key;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(entries, entries, (a, b) => {
         const [keyA, keyB] = [overriddenKey(a), overriddenKey(b)];
         expect(keyA.isWellFormed()).toBe(true);

@@ -38,23 +38,27 @@ const ROUNDS = { short: 30, long: 1000 };
 describe.each(['Europe/Berlin', 'America/New_York', 'Australia/Lord_Howe', 'UTC'])(
   '%s',
   (timeZone) => {
-    testRounds('has windows that match its days, weeks, months and years', ROUNDS, (numRuns) => {
-      const toLocalDate = createDateFormatter(timeZone);
-      const unit = fc.constantFrom(Unit.DAY, Unit.WEEK, Unit.MONTH, Unit.YEAR);
-      fc.assert(
-        fc.property(unit, fc.constantFrom(...WEEKDAYS), time, (its, weekStart, now) => {
-          const window = EPOCH_CALENDAR.getLocalWindow(its, { timeZone, weekStart });
-          const label = (moment: number) => getWindowLabel(its, weekStart, toLocalDate(moment));
-          const [before, start, end, after] = window.getBoundaries(now);
-          expect([start, end]).toEqual([window.findStart(now), window.findEnd(now)]);
-          expect([label(start), label(end - 1)]).toEqual([label(now), label(now)]);
-          expect([label(start - 1), label(end)]).not.toContain(label(now));
-          expect([before, after]).toEqual([window.findStart(start - 1), window.findEnd(end)]);
-          expect(end - start).toBeGreaterThanOrEqual(window.lengthMs);
-        }),
-        { numRuns },
-      );
-    });
+    testRounds(
+      'has windows that match its days, weeks, months and years',
+      ROUNDS,
+      async (numRuns) => {
+        const toLocalDate = createDateFormatter(timeZone);
+        const unit = fc.constantFrom(Unit.DAY, Unit.WEEK, Unit.MONTH, Unit.YEAR);
+        await fc.assert(
+          fc.property(unit, fc.constantFrom(...WEEKDAYS), time, (its, weekStart, now) => {
+            const window = EPOCH_CALENDAR.getLocalWindow(its, { timeZone, weekStart });
+            const label = (moment: number) => getWindowLabel(its, weekStart, toLocalDate(moment));
+            const [before, start, end, after] = window.getBoundaries(now);
+            expect([start, end]).toEqual([window.findStart(now), window.findEnd(now)]);
+            expect([label(start), label(end - 1)]).toEqual([label(now), label(now)]);
+            expect([label(start - 1), label(end)]).not.toContain(label(now));
+            expect([before, after]).toEqual([window.findStart(start - 1), window.findEnd(end)]);
+            expect(end - start).toBeGreaterThanOrEqual(window.lengthMs);
+          }),
+          { numRuns },
+        );
+      },
+    );
   },
 );
 

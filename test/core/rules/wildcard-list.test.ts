@@ -13,10 +13,10 @@ function createList(patterns: readonly string[]): WildcardList<string> {
 testRounds(
   'finds the first matching pattern in any list of patterns',
   { short: 100, long: 5000 },
-  (numRuns) => {
+  async (numRuns) => {
     const pattern = fc.stringMatching(/^[abé]{0,2}\*[abé*]{0,6}$/);
     const patterns = fc.array(pattern, { minLength: 1, maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(patterns, fc.stringMatching(/^[abcé]{0,14}$/), (candidates, text) => {
         const first = candidates.find((candidate) =>
           matchesWildcard(compileWildcard(candidate), text),

@@ -21,9 +21,9 @@ describe('matchesWildcard', () => {
   testRounds(
     'agrees with a regular expression of the same pattern',
     { short: 100, long: 2000 },
-    (numRuns) => {
+    async (numRuns) => {
       const letters = fc.stringMatching(/^[ab*]{0,8}$/);
-      fc.assert(
+      await fc.assert(
         fc.property(letters, fc.stringMatching(/^[ab]{0,10}$/), (pattern, text) => {
           fc.pre(pattern.includes('*'));
           const expected = new RegExp(`^${pattern.replaceAll('*', '.*')}$`, 's').test(text);

@@ -96,10 +96,10 @@ describe('a window', () => {
     EPOCH_CALENDAR,
     new Calendar({ months: true, weekStart: 'Tuesday', yearStart: 'October' }),
   ];
-  it('starts where the previous one ends', () => {
+  it('starts where the previous one ends', async () => {
     const time = fc.integer({ min: 0, max: parseUtc('2100-01-01T00:00') });
     const unit = fc.integer({ min: 1, max: UNIT_SECONDS.length - 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...calendars), unit, time, (calendar, windowUnit, now) => {
         const window = calendar.getWindow(windowUnit);
         const [start, end] = [window.findStart(now), window.findEnd(now)];

@@ -208,7 +208,7 @@ describe.each(Object.entries(KINDS))('with %s', (_, kind) => {
     { short: 8, long: 150 },
     (numRuns) =>
       fc.assert(
-        fc.asyncProperty(generateStory(kind), (story) => play(kind, story)),
+        fc.property(generateStory(kind), (story) => play(kind, story)),
         { numRuns },
       ),
   );

@@ -26,37 +26,42 @@ const step = fc.record({
 });
 const steps = fc.array(step, { minLength: 10, maxLength: 30 });
 
-test.each(ALGORITHMS)("hits drain as in a %s with one replica's share of the rate", (algorithm) => {
-  const window = createMeter(algorithm, LIMIT, Unit.MINUTE);
-  const property = fc.property(steps, fc.constantFrom(1, 3), (history, replicas) => {
-    let now = 1000 * STEP_MS;
-    const store = new MemoryCounterStore({ now: () => now });
-    const share = { key: 'k', window: createMeter(algorithm, LIMIT / replicas, Unit.MINUTE) };
-    let batches: HitBatches = [];
-    for (const { elapsed, hits, isSwapped } of history) {
-      now += elapsed * STEP_MS;
-      const { before, after } = chargeSync(store, {
-        ...share,
-        hits: Math.abs(hits),
-        isRefund: hits < 0,
-        isPayment: hits > 0,
-      });
-      if (hits > 0) {
-        const added = packBatches([
-          createHitBatch(window, { hits, before: before * replicas }, { now, replicas }),
-        ]);
-        // After a failed replay, the older hits return to the ledger last.
-        batches = isSwapped
-          ? mergeHitBatches(added, batches, now)
-          : mergeHitBatches(batches, added, now);
-      } else batches = removeHits(batches, -hits);
-      expect(countUndrainedHits(batches, now)).toBe(after);
-      if (after > 0)
-        expect(findDrainEnd(batches) - now).toBe(chargeSync(store, { ...share, hits: 0 }).resetMs);
-    }
-  });
-  fc.assert(property, { numRuns: 60 });
-});
+test.each(ALGORITHMS)(
+  "hits drain as in a %s with one replica's share of the rate",
+  async (algorithm) => {
+    const window = createMeter(algorithm, LIMIT, Unit.MINUTE);
+    const property = fc.property(steps, fc.constantFrom(1, 3), (history, replicas) => {
+      let now = 1000 * STEP_MS;
+      const store = new MemoryCounterStore({ now: () => now });
+      const share = { key: 'k', window: createMeter(algorithm, LIMIT / replicas, Unit.MINUTE) };
+      let batches: HitBatches = [];
+      for (const { elapsed, hits, isSwapped } of history) {
+        now += elapsed * STEP_MS;
+        const { before, after } = chargeSync(store, {
+          ...share,
+          hits: Math.abs(hits),
+          isRefund: hits < 0,
+          isPayment: hits > 0,
+        });
+        if (hits > 0) {
+          const added = packBatches([
+            createHitBatch(window, { hits, before: before * replicas }, { now, replicas }),
+          ]);
+          // After a failed replay, the older hits return to the ledger last.
+          batches = isSwapped
+            ? mergeHitBatches(added, batches, now)
+            : mergeHitBatches(batches, added, now);
+        } else batches = removeHits(batches, -hits);
+        expect(countUndrainedHits(batches, now)).toBe(after);
+        if (after > 0)
+          expect(findDrainEnd(batches) - now).toBe(
+            chargeSync(store, { ...share, hits: 0 }).resetMs,
+          );
+      }
+    });
+    await fc.assert(property, { numRuns: 60 });
+  },
+);
 
 test.each([
   ['sliding_window', 21],

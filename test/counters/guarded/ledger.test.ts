@@ -89,7 +89,7 @@ const anyEntry = fc.record({
   isRefund: fc.boolean(),
 });
 
-test('replays, expires or cancels every hit, and frees the bytes of every key', () => {
+test('replays, expires or cancels every hit, and frees the bytes of every key', async () => {
   const entries = fc.array(anyEntry, { minLength: 4 });
   const property = fc.property(
     entries,
@@ -108,7 +108,7 @@ test('replays, expires or cancels every hit, and frees the bytes of every key', 
       expect([ledger.entries, ledger.keyBytes]).toEqual([taken.length, 0]);
     },
   );
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 function sumHits(entries: readonly { hits: number; isRefund?: boolean }[]): number {

@@ -165,7 +165,7 @@ describe.each(Object.entries(WINDOWS))('a refund to a %s', (_, window) => {
     expect([recover(), sender.lostHits]).toEqual([0, 0]);
   });
 
-  test('counts exactly, wherever the calls go and whenever the outage starts', () => {
+  test('counts exactly, wherever the calls go and whenever the outage starts', async () => {
     const request = fc.tuple(fc.nat(20), fc.nat(20), fc.boolean(), fc.boolean());
     const property = fc.property(
       fc.array(request, { maxLength: 10 }),
@@ -180,7 +180,7 @@ describe.each(Object.entries(WINDOWS))('a refund to a %s', (_, window) => {
         expect(recover()).toBe(requests.reduce((sum, [used]) => sum + used, 0));
       },
     );
-    fc.assert(property);
+    await fc.assert(property);
   });
 });
 

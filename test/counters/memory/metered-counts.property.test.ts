@@ -58,8 +58,8 @@ const arrivals = fc.array(
 const RUNS = { seed: deriveSeed(7), numRuns: 400 };
 
 describe('a sliding window', () => {
-  test('never allows more than the limit in any interval of its length', () => {
-    fc.assert(
+  test('never allows more than the limit in any interval of its length', async () => {
+    await fc.assert(
       fc.property(arrivals, fc.integer({ min: 0, max: 20 }), (generated, limit) => {
         const allowed = listAllowed(createMeter('sliding_window', limit, Unit.SECOND), generated);
         expect(findPeakHits(allowed, 1000)).toBeLessThanOrEqual(limit);
@@ -77,8 +77,8 @@ describe('a sliding window', () => {
 });
 
 describe('a token bucket', () => {
-  test('never allows more than the burst plus the rate in any interval', () => {
-    fc.assert(
+  test('never allows more than the burst plus the rate in any interval', async () => {
+    await fc.assert(
       fc.property(
         arrivals,
         fc.integer({ min: 1, max: 20 }),
@@ -111,9 +111,9 @@ describe('a token bucket', () => {
 
 test.each(['token_bucket', 'sliding_window'] as const)(
   'a charge that a %s rejects is allowed exactly after its reset time',
-  (algorithm) => {
+  async (algorithm) => {
     const window = createMeteredWindow(Unit.MINUTE, 1, { algorithm, requests: 7, capacity: 7 });
-    fc.assert(
+    await fc.assert(
       fc.property(arrivals, fc.integer({ min: 1, max: 7 }), (generated, hits) => {
         let now = START;
         const store = new MemoryCounterStore({ now: () => now });

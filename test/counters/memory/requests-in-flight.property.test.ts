@@ -37,8 +37,8 @@ function createCounter(limit: number) {
   return { clock, send };
 }
 
-test('never exceeds the limit with unexpired requests, and frees a released slot immediately', () => {
-  fc.assert(
+test('never exceeds the limit with unexpired requests, and frees a released slot immediately', async () => {
+  await fc.assert(
     fc.property(steps, limits, (generated, limit) => {
       const { clock, send } = createCounter(limit);
       const inFlight: Upload[] = [];

@@ -65,4 +65,4 @@ const sendRequests = async (store: RedisCounterStore): Promise<void> => {
 await Promise.all(stores.map(sendRequests));
 sendToParent(failures.size === 0 ? allowed : [...failures]);
 await Promise.all(stores.map((store) => store.close()));
-process.disconnect();
+process.disconnect!();

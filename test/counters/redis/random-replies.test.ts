@@ -37,9 +37,9 @@ test('accepts the valid reply that the other tests mutate', () => {
   expect(parseReadings([VALID])).toContain(2 ** 40 + 1);
 });
 
-test('rejects arbitrary values', () => {
+test('rejects arbitrary values', async () => {
   const values = fc.anything({ withNullPrototype: true });
-  fc.assert(
+  await fc.assert(
     fc.property(values, (reply) => {
       expect(parseReadings(reply)).toBeNull();
       expect(parseReadings([VALID, reply])).toBeNull();
@@ -49,17 +49,19 @@ test('rejects arbitrary values', () => {
 
 const bytes = fc.uint8Array({ maxLength: 120 });
 
-test('rejects arbitrary bytes or parses them to valid counts', () => {
+test('rejects arbitrary bytes or parses them to valid counts', async () => {
   const texts = fc.array(fc.oneof(bytes, fc.anything()), { maxLength: 3 });
-  fc.assert(fc.property(bytes, texts, (list, more) => expectNumbers([list, ...more])));
+  await fc.assert(fc.property(bytes, texts, (list, more) => expectNumbers([list, ...more])));
   const withValidStart = bytes.map((rest) => Buffer.concat([VALID.subarray(0, 12), rest]));
-  fc.assert(fc.property(withValidStart, texts, (list, more) => expectNumbers([list, ...more])));
+  await fc.assert(
+    fc.property(withValidStart, texts, (list, more) => expectNumbers([list, ...more])),
+  );
 });
 
-test('rejects a mutated or truncated reply, or parses it to valid counts', () => {
+test('rejects a mutated or truncated reply, or parses it to valid counts', async () => {
   const change = fc.tuple(fc.nat(VALID.length - 1), fc.nat(255));
   const changes = fc.array(change, { minLength: 1, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(changes, fc.nat(VALID.length), bytes, (mutations, length, text) => {
       const list = Buffer.from(VALID);
       for (const [offset, byte] of mutations) list[offset] = byte;

@@ -98,7 +98,7 @@ function damage(valid: unknown): fc.Arbitrary<unknown> {
 testRounds(
   'no sealed message throws or corrupts a count',
   { short: 200, long: 5000 },
-  (numRuns) => {
+  async (numRuns) => {
     const sections = [null, BUCKET, { ...BUCKET, algorithm: 'sliding_window' }].map((meter) => ({
       ...SECTION,
       start: meter === null ? NOW : NOW - 200_000,
@@ -116,7 +116,7 @@ testRounds(
         expect(Number.isInteger(count) && count >= 0, `${count} after ${text}`).toBe(true);
       }
     };
-    fc.assert(fc.property(fc.oneof(...sections.map(damage)), check), { numRuns });
+    await fc.assert(fc.property(fc.oneof(...sections.map(damage)), check), { numRuns });
     expect(results.size).toBe(2);
   },
 );

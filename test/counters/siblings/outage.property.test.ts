@@ -71,7 +71,7 @@ describe.each(['fixed_window', 'sliding_window', 'token_bucket'])('with a %s', (
 
   testRounds('a client below its limit loses no request', rounds, (numRuns) =>
     fc.assert(
-      fc.asyncProperty(STORY, fc.constantFrom(...INNOCENTS), async (story, client) => {
+      fc.property(STORY, fc.constantFrom(...INNOCENTS), async (story, client) => {
         const allowed = await play(algorithm, story, client, true);
         const control = await play(algorithm, story, client, false);
         expect(control.filter((at) => !allowed.includes(at))).toEqual([]);
@@ -82,7 +82,7 @@ describe.each(['fixed_window', 'sliding_window', 'token_bucket'])('with a %s', (
 
   testRounds('a steady abuser gets at most 115% of its usual requests', rounds, (numRuns) =>
     fc.assert(
-      fc.asyncProperty(STORY, async (story) => {
+      fc.property(STORY, async (story) => {
         const count = async (hasOutage: boolean) => {
           const allowed = await play(algorithm, story, { percent: 200, burst: 1 }, hasOutage);
           return allowed.filter((at) => at >= story.outageAt * WINDOW_MS[story.unit]).length;

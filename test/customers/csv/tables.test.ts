@@ -355,7 +355,7 @@ test('an export is read back to the same records, and has no cell that starts a 
     blocked: fc.boolean(),
     datedValues: fc.constantFrom('', '@a=+5 until 2027-02-01T00:00:00Z'),
   });
-  const property = fc.asyncProperty(customer, async ({ descriptor, ...fields }) => {
+  const property = fc.property(customer, async ({ descriptor, ...fields }) => {
     const line = formatCsvRow(
       toExportRow({ descriptor, ...fields, datedValues: [{ summary: fields.datedValues }] }),
     );

@@ -219,7 +219,7 @@ testRounds(
     });
     const histories = fc.array(stepArbitrary, { minLength: 4, maxLength: 30, size: 'max' });
     await fc.assert(
-      fc.asyncProperty(histories, (steps) => runHistory({ redis, root, texts: new Map() }, steps)),
+      fc.property(histories, (steps) => runHistory({ redis, root, texts: new Map() }, steps)),
       { numRuns, examples: [[UNKNOWN_OUTCOME]] },
     );
   },

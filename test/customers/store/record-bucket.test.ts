@@ -1,5 +1,5 @@
 /** Compares a bucket of packed records with a Map, for names with one-byte, two-byte and escaped characters. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   CompressingTextBuilder,
@@ -32,7 +32,7 @@ const record = fc.record({
 testRounds(
   'a bucket finds, lists and changes records as a Map does',
   { short: 10, long: 100 },
-  (numRuns) => {
+  async (numRuns) => {
     const property = fc.property(fc.array(record, { maxLength: 40, size: 'max' }), (changes) => {
       const model = new Map(changes.map((change) => [change.name, change]));
       const expected = [...model.values()].filter((entry) => entry.text !== '');
@@ -46,7 +46,7 @@ testRounds(
         new Set(expected.filter(({ name }) => name.startsWith('shop\n'))),
       );
     });
-    fc.assert(property, { seed: deriveSeed(1), numRuns });
+    await fc.assert(property, { seed: deriveSeed(1), numRuns });
   },
 );
 
@@ -60,12 +60,12 @@ test('a compressed bucket has the same records', () => {
   expect(listRecords(bucket)).toEqual(records);
 });
 
-test('the compressing builder returns what was appended, whatever the lengths', () => {
+test('the compressing builder returns what was appended, whatever the lengths', async () => {
   const part = fc.tuple(text, fc.nat(1000)).map(([unit, count]) => unit.repeat(count));
   const property = fc.property(fc.array(fc.oneof(text, part), { maxLength: 20 }), (parts) => {
     const builder = new CompressingTextBuilder();
     for (const appended of parts) builder.append(appended);
     expect(builder.toString()).toBe(parts.join(''));
   });
-  fc.assert(property, { seed: deriveSeed(2), numRuns: 100 });
+  await fc.assert(property, { seed: deriveSeed(2), numRuns: 100 });
 });

@@ -29,7 +29,8 @@ function connect(url: string, { kind, sample }: Recipe): Client {
     } catch (error) {
       if (!(error instanceof HTTPError)) throw error;
       const { status, headers } = error.response;
-      const message = await error.response.text();
+      const { data = '' } = error;
+      const message = typeof data === 'string' ? data : JSON.stringify(data);
       return { status, message, delaySeconds: Number(headers.get('retry-after')) || null };
     }
   };

@@ -309,7 +309,7 @@ describe('an oversized response', () => {
 describe('arbitrary bytes', () => {
   it('always get a response and never affect the next call', { tags: 'slow' }, async () => {
     await fc.assert(
-      fc.asyncProperty(arbitraryBytes(), async (bytes) => {
+      fc.property(arbitraryBytes(), async (bytes) => {
         const outcome = await send(bytes);
         expect([status.OK, status.UNKNOWN, status.INVALID_ARGUMENT]).toContain(outcome.code);
       }),

@@ -111,7 +111,7 @@ function randomTurn(pick: RandomInt, mayShutDown: boolean): Turn {
   const frames = Buffer.concat(Array.from({ length: FRAMES_PER_TURN }, () => randomFrame(pick)));
   const bytes = pick(3) === 0 ? mutateBytes(frames, pick) : frames;
   const cuts: number[] = [];
-  for (let offset = 0; offset < bytes.length; ) cuts.push((offset += 1 + pick(bytes.length)));
+  for (let offset = 0; offset < bytes.length;) cuts.push((offset += 1 + pick(bytes.length)));
   return {
     bytes,
     cuts,

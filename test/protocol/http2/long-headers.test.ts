@@ -99,9 +99,9 @@ describe('a call with a long field', () => {
     expect(peer.readFrames()[0]).toContain(OK_HEAD);
   });
 
-  it('is decoded the same however its block is split', { tags: 'slow' }, () => {
+  it('is decoded the same however its block is split', { tags: 'slow' }, async () => {
     const lengths = fc.array(fc.integer({ min: 0, max: 20_000 }), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(lengths, fc.integer({ min: 50, max: 16_384 }), (fieldLengths, frameBytes) => {
         const peer = Http2Peer.connected({ limits: { continuationFramesMax: 10_000 } });
         const long = fieldLengths.flatMap((length, i) => [

@@ -13,13 +13,13 @@ function expectSame(streams: OpenStreams<Stream>, map: ReadonlyMap<number, Strea
   expect([...streams.values()].toSorted(byId)).toEqual([...map.values()].toSorted(byId));
 }
 
-testRounds('behaves like a Map', { short: 10, long: 100 }, (numRuns) => {
+testRounds('behaves like a Map', { short: 10, long: 100 }, async (numRuns) => {
   // Each step opens a stream with a higher ID, or closes one of the open streams.
   const step = fc.oneof(
     fc.record({ opens: fc.integer({ min: 1, max: 300 }) }),
     fc.record({ ends: fc.nat() }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
       const streams = new OpenStreams<Stream>();
       const map = new Map<number, Stream>();

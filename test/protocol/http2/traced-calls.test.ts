@@ -62,13 +62,13 @@ describe('a decoder that omits unread values', () => {
 
   it("resolves every index as the peer's table does, and stays within its size", {
     tags: 'slow',
-  }, () => {
+  }, async () => {
     const tableBytes = 200;
     const step = fc.record({
       name: fc.constantFrom('x-id', 'te', 'grpc-timeout', ':path'),
       value: fc.nat(180).map((length) => 'a'.repeat(length)),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const peer = new DynamicTable(tableBytes);
         const decoder = createDecoder(tableBytes);
@@ -168,7 +168,7 @@ describe('a head builder', () => {
     expect(first === second).toBe(isShared);
   });
 
-  it('builds each head as if it were the first', () => {
+  it('builds each head as if it were the first', async () => {
     const exposed = new Set(['traceparent']);
     const extras = toFields([
       ['grpc-timeout', '20m'],
@@ -186,7 +186,7 @@ describe('a head builder', () => {
       { weight: 1, arbitrary: extra.map((fields) => [...fields, ...usual]) },
       { weight: 1, arbitrary: fc.subarray(usual) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(request), (requests) => {
         const builder = new HeadBuilder(exposed);
         for (const fields of requests)

@@ -95,7 +95,7 @@ describe('a hostile peer', () => {
     const socket = connect(port, '127.0.0.1');
     socket.write('GET / HTTP/1.1\r\n\r\n');
     const received: Buffer[] = [];
-    socket.on('data', (chunk) => received.push(chunk));
+    socket.on('data', (chunk: Buffer) => received.push(chunk));
     socket.on('error', () => {});
     await once(socket, 'close');
     expect(describeFrames(Buffer.concat(received)).at(-1)).toBe(
@@ -184,7 +184,7 @@ describe('a slow reader', () => {
     }
     const received: Buffer[] = [];
     let receivedBytes = 0;
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received.push(chunk);
       receivedBytes += chunk.length;
     });

@@ -107,7 +107,7 @@ describe('the maximum connection age', () => {
     const socket = await openRaw(port);
     socket.write(call(1, 'x', callFields(PATH)));
     const received: Buffer[] = [];
-    socket.on('data', (chunk) => received.push(chunk));
+    socket.on('data', (chunk: Buffer) => received.push(chunk));
     await once(socket, 'close');
     const lines = describeFrames(Buffer.concat(received));
     expect(lines.filter((line) => line.startsWith('GOAWAY'))).toEqual([

@@ -58,8 +58,8 @@ it('spreads small TLS records over several turns', async () => {
   const socket = connectTls({ port, host: 'localhost', ca: readPem('ca'), ALPNProtocols: ['h2'] });
   await once(socket, 'secureConnect');
   socket.setMaxSendFragment(512);
-  // Node 26 joins records into chunks of up to 16 KiB, so a call with its headers must be larger than that.
-  const bodyBytes = Number.parseInt(process.versions.node, 10) < 26 ? 1000 : 16_370;
+  // Node joins records into chunks of up to 16 KiB, so a call with its headers must be larger than that.
+  const bodyBytes = 16_370;
   const calls = Array.from({ length: CALLS }, (_, i) =>
     call(2 * i + 1, 'x'.repeat(bodyBytes), callFields(PATH)),
   );

@@ -144,7 +144,7 @@ function createProcess(options: Partial<OverloadOptions> = {}) {
   const { counters, meter, shedder } = overload;
   const run = async (ms: number, changes: Load = {}): Promise<void> => {
     const load = { ...FLOOD, ...changes };
-    for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + ms; performance.now() < endMs;) {
       log.idleMs += load.idleMs;
       vi.advanceTimersByTime(load.idleMs);
       counters.streamsOpened += load.calls;

@@ -131,8 +131,8 @@ const requestField = fc.oneof(
 const unusualMessage = fc.array(requestField, { maxLength: 8 }).map((fields) => concat(...fields));
 
 describe('decoding, compared with the generated code', () => {
-  testRounds('reads what an encoder writes', { short: 50, long: RUNS.numRuns }, (numRuns) => {
-    fc.assert(
+  testRounds('reads what an encoder writes', { short: 50, long: RUNS.numRuns }, async (numRuns) => {
+    await fc.assert(
       fc.property(message, (bytes) => {
         expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));
       }),
@@ -142,8 +142,8 @@ describe('decoding, compared with the generated code', () => {
 
   it('reads fields that are repeated, split, padded, unknown or out of order', {
     tags: 'slow',
-  }, () => {
-    fc.assert(
+  }, async () => {
+    await fc.assert(
       fc.property(unusualMessage, (bytes) => {
         expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));
       }),
@@ -151,8 +151,8 @@ describe('decoding, compared with the generated code', () => {
     );
   });
 
-  it('merges two concatenated messages', () => {
-    fc.assert(
+  it('merges two concatenated messages', async () => {
+    await fc.assert(
       fc.property(unusualMessage, unusualMessage, (first, second) => {
         const bytes = concat(first, second);
         expect(decodeRateLimitRequest(bytes)).toEqual(decodeWithGeneratedCode(bytes));
@@ -174,9 +174,11 @@ function canDecode(bytes: Uint8Array): boolean {
 }
 
 describe('malformed bytes', () => {
-  it('are rejected if truncated anywhere but between top-level fields', { tags: 'slow' }, () => {
+  it('are rejected if truncated anywhere but between top-level fields', {
+    tags: 'slow',
+  }, async () => {
     const fields = fc.array(requestField, { minLength: 1, maxLength: 5 });
-    fc.assert(
+    await fc.assert(
       fc.property(fields, (parts) => {
         const bytes = concat(...parts);
         const boundaries = new Set([0]);
@@ -190,8 +192,8 @@ describe('malformed bytes', () => {
     );
   });
 
-  it('cause only MalformedMessageError for random input', { tags: 'slow' }, () => {
-    fc.assert(
+  it('cause only MalformedMessageError for random input', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         canDecode(bytes);
       }),
@@ -201,8 +203,8 @@ describe('malformed bytes', () => {
 
   it('cause only MalformedMessageError if one byte of a message is changed', {
     tags: 'slow',
-  }, () => {
-    fc.assert(
+  }, async () => {
+    await fc.assert(
       fc.property(unusualMessage, fc.nat(), fc.nat({ max: 255 }), (bytes, position, byte) => {
         fc.pre(bytes.length > 0);
         const changed = bytes.slice();

@@ -81,8 +81,8 @@ function toLimitFields(
 }
 
 describe('encoding, compared with the generated code', () => {
-  testRounds('writes the same bytes', { short: 100, long: 1000 }, (numRuns) => {
-    fc.assert(
+  testRounds('writes the same bytes', { short: 100, long: 1000 }, async (numRuns) => {
+    await fc.assert(
       fc.property(anyResponse, (response) => {
         expect(toHex(encodeRateLimitResponse(response))).toBe(
           toHex(encodeWithGeneratedCode(response)),

@@ -41,11 +41,11 @@ test.each([2, 128, 2 ** 30, 2 ** 32 - 1])(
   },
 );
 
-test('malformed bytes end the search', () => {
+test('malformed bytes end the search', async () => {
   const bytes = fc.array(fc.constantFrom(0, 1, 0x0a, 0x12, 0x1a, 0x7f, 0x80, 0xff), {
     size: 'medium',
   });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (all) => !isFinishedWork(Uint8Array.from(all), 0, all.length, false)),
   );
 });

@@ -32,7 +32,7 @@ describe('entry values with invalid UTF-8', () => {
     expect(decodeEntries(bytesField(1, bytesField(2, bytes)))).toEqual(expected);
   });
 
-  it('decode without loss and never collide with a valid string', { tags: 'slow' }, () => {
+  it('decode without loss and never collide with a valid string', { tags: 'slow' }, async () => {
     const piece = fc.oneof(
       fc.constantFrom('80', 'bf', 'c3', 'a9', 'ed', 'a0', 'e2', '82', 'f0', '9f', 'ff').map(hex),
       fc
@@ -42,7 +42,7 @@ describe('entry values with invalid UTF-8', () => {
     const value = fc.array(piece, { maxLength: 12 }).map((pieces) => concat(...pieces));
     const read = (bytes: Uint8Array): Entry =>
       decodeEntries(bytesField(1, bytesField(2, bytes)))[0] as Entry;
-    fc.assert(
+    await fc.assert(
       fc.property(value, value, (first, second) => {
         const [firstEntry, secondEntry] = [read(first), read(second)];
         expect(firstEntry.value).toBe(decodeStringNaively(first));

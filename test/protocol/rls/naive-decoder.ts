@@ -160,7 +160,7 @@ function readStrings(fields: readonly Field[], number: number): string[] {
 /** Decodes valid UTF-8 sequences, and turns every other byte into a lone surrogate. */
 export function decodeStringNaively(bytes: Uint8Array): string {
   let text = '';
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     const next = [1, 2, 3, 4]
       .map((length) => Buffer.from(bytes.subarray(offset, offset + length)))
       .find(

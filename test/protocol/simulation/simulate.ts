@@ -248,7 +248,7 @@ class Simulation {
 
   #readReplies(): void {
     this.#spentMs += COST_MS.io;
-    for (const nowMs = this.#nowMs; (this.#replies[0]?.atMs ?? Infinity) <= nowMs; )
+    for (const nowMs = this.#nowMs; (this.#replies[0]?.atMs ?? Infinity) <= nowMs;)
       for (const call of this.#replies.shift()?.calls ?? []) this.#respond(call);
   }
 

@@ -24,8 +24,8 @@ describe('computeChunk', () => {
     expect(isDecidedAtLeader(10, 10)).toBe(false);
   });
 
-  test('shrinks chunks geometrically until the leader takes over', () => {
-    fc.assert(
+  test('shrinks chunks geometrically until the leader takes over', async () => {
+    await fc.assert(
       fc.property(
         fc.nat({ max: 10_000_000 }),
         fc.integer({ min: 1, max: 100 }),

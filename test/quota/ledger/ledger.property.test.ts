@@ -13,8 +13,8 @@ import { LedgerModel } from './support/ledger-model.ts';
 
 const rawCommands = fc.array(rawCommand, { minLength: 1, maxLength: 150, size: 'max' });
 
-function forAnyCommands(numRuns: number, check: (list: RawCommand[]) => void): void {
-  fc.assert(fc.property(rawCommands, check), { numRuns });
+async function forAnyCommands(numRuns: number, check: (list: RawCommand[]) => void): Promise<void> {
+  await fc.assert(fc.property(rawCommands, check), { numRuns });
 }
 
 interface Step {
@@ -67,8 +67,8 @@ describe('after any commands', () => {
   testRounds(
     'granted = used + returned + stranded + outstanding',
     { short: 30, long: 300 },
-    (numRuns) => {
-      forAnyCommands(numRuns, (list) => {
+    async (numRuns) => {
+      await forAnyCommands(numRuns, (list) => {
         const ledger = new Ledger();
         play(list, ledger, () => expectConserved(ledger));
       });
@@ -78,8 +78,8 @@ describe('after any commands', () => {
   testRounds(
     "a count grants exactly what its window has left, up to the window's last millisecond",
     { short: 60, long: 300 },
-    (numRuns) => {
-      forAnyCommands(numRuns, (list) => {
+    async (numRuns) => {
+      await forAnyCommands(numRuns, (list) => {
         const [ledger, model] = [new Ledger(), new LedgerModel()];
         const counts = list
           .filter(({ pick }) => pick !== 6)
@@ -100,8 +100,8 @@ describe('after any commands', () => {
   testRounds(
     "each session's resources are those in which it has a share",
     { short: 20, long: 100 },
-    (numRuns) => {
-      forAnyCommands(numRuns, (list) => {
+    async (numRuns) => {
+      await forAnyCommands(numRuns, (list) => {
         const ledger = new Ledger();
         const sessions = new Set<number>();
         play(list, ledger, () => {
@@ -115,9 +115,9 @@ describe('after any commands', () => {
     },
   );
 
-  testRounds('no grant exceeds a limit', { short: 100, long: 300 }, (numRuns) => {
+  testRounds('no grant exceeds a limit', { short: 100, long: 300 }, async (numRuns) => {
     let grants = 0;
-    forAnyCommands(numRuns, (list) => {
+    await forAnyCommands(numRuns, (list) => {
       const ledger = new Ledger();
       let ts = 1_000_000;
       for (const raw of list) {
@@ -143,8 +143,8 @@ describe('after any commands', () => {
   testRounds(
     'total rates and bursts stay within limits that are never lowered',
     { short: 30, long: 300 },
-    (numRuns) => {
-      forAnyCommands(numRuns, (list) => {
+    async (numRuns) => {
+      await forAnyCommands(numRuns, (list) => {
         const ledger = new Ledger();
         const limits = new Map<string, { limit: number; burst: number }>();
         const steady = list.filter(({ pick }) => pick !== 3 && pick !== 4);
@@ -168,8 +168,8 @@ describe('after any commands', () => {
   testRounds(
     'replaying the encoded commands yields the same bytes',
     { short: 30, long: 300 },
-    (numRuns) => {
-      forAnyCommands(numRuns, (list) => {
+    async (numRuns) => {
+      await forAnyCommands(numRuns, (list) => {
         const original = new Ledger();
         const commands = play(list, original);
         const other = new Ledger();
@@ -187,8 +187,8 @@ describe('after any commands', () => {
   testRounds(
     'a snapshot plus the later commands equals a full replay',
     { short: 30, long: 300 },
-    (numRuns) => {
-      fc.assert(
+    async (numRuns) => {
+      await fc.assert(
         fc.property(rawCommands, fc.nat(), (list, cut) => {
           const complete = new Ledger();
           const commands = play(list, complete);
@@ -209,8 +209,8 @@ describe('after any commands', () => {
   testRounds(
     'time moves back only on set-time, and the generation never decreases',
     { short: 10, long: 100 },
-    (numRuns) => {
-      forAnyCommands(numRuns, (list) => {
+    async (numRuns) => {
+      await forAnyCommands(numRuns, (list) => {
         const ledger = new Ledger();
         let [time, generation] = [0, 0];
         play(list, ledger, ({ command }) => {
@@ -229,10 +229,10 @@ describe('corrupt bytes', () => {
   testRounds(
     'are rejected unless they are a canonical ledger encoding',
     { short: 100, long: 1000 },
-    (numRuns) => {
+    async (numRuns) => {
       const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
       let rejectedCount = 0;
-      fc.assert(
+      await fc.assert(
         fc.property(
           rawCommands,
           fc.array(change, { minLength: 1, maxLength: 3 }),
@@ -259,8 +259,8 @@ describe('corrupt bytes', () => {
     },
   );
 
-  test('make decodeCommand throw only MalformedBytes', () => {
-    fc.assert(
+  test('make decodeCommand throw only MalformedBytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.boolean(), (bytes, isVersioned) => {
         const tried = isVersioned ? Uint8Array.of(1, ...bytes) : bytes;
         try {
@@ -275,9 +275,9 @@ describe('corrupt bytes', () => {
 });
 
 describe('late, duplicated and reordered reports', () => {
-  test('are applied once each, in sequence', () => {
+  test('are applied once each, in sequence', async () => {
     const original = fc.record({ used: fc.nat({ max: 9 }), returned: fc.nat({ max: 9 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(original, { minLength: 1, maxLength: 8 }),
         fc.array(fc.nat()),

@@ -63,8 +63,8 @@ describe('a token bucket', () => {
   testRounds(
     'accrues exactly floor(rate × time / unit) tokens, however often it is read',
     { short: 100, long: 2000 },
-    (numRuns) => {
-      fc.assert(
+    async (numRuns) => {
+      await fc.assert(
         fc.property(unitMs, rate, fc.array(pause, { maxLength: 30 }), (unit, perUnit, pauses) => {
           const bucket = new RateBucket(unit, { rate: perUnit, burst: LIMIT_MAX }, 0);
           let now = 0;
@@ -88,9 +88,9 @@ describe('a token bucket', () => {
   testRounds(
     'allows at most burst + rate × time in any interval',
     { short: 100, long: 1000 },
-    (numRuns) => {
+    async (numRuns) => {
       const step = fc.record({ pause, hits: fc.nat({ max: 200 }) });
-      fc.assert(
+      await fc.assert(
         fc.property(unitMs, rate, burst, fc.array(step, { maxLength: 30 }), (unit, r, b, steps) => {
           const bucket = new RateBucket(unit, { rate: r, burst: b }, 0);
           const admitted: { at: number; hits: number }[] = [];
@@ -113,8 +113,8 @@ describe('a token bucket', () => {
     },
   );
 
-  test('predicts exactly when enough tokens will be available', () => {
-    fc.assert(
+  test('predicts exactly when enough tokens will be available', async () => {
+    await fc.assert(
       fc.property(unitMs, rate, burst, fc.integer({ min: 1, max: 1000 }), (unit, r, b, hits) => {
         const bucket = new RateBucket(unit, { rate: r, burst: b }, 0);
         const wait = bucket.computeWaitMs(hits);

@@ -43,8 +43,8 @@ describe('water-filling', () => {
   testRounds(
     'distributes the smaller of the capacity and the total demand',
     { short: 100, long: 2000 },
-    (numRuns) => {
-      fc.assert(
+    async (numRuns) => {
+      await fc.assert(
         fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
           const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
           const shares = divideFairly(capacity, allClaims, floor);
@@ -59,8 +59,8 @@ describe('water-filling', () => {
   testRounds(
     'keeps each share between its floor and its demand',
     { short: 100, long: 2000 },
-    (numRuns) => {
-      fc.assert(
+    async (numRuns) => {
+      await fc.assert(
         fc.property(amount, claims, amount, (capacity, allClaims, floor) => {
           const floorEach = Math.min(floor, Math.floor(capacity / Math.max(1, allClaims.length)));
           divideFairly(capacity, allClaims, floor).forEach((share, index) => {
@@ -77,8 +77,8 @@ describe('water-filling', () => {
   testRounds(
     'gives a claim more per weight than another only if the other is satisfied',
     { short: 100, long: 2000 },
-    (numRuns) => {
-      fc.assert(
+    async (numRuns) => {
+      await fc.assert(
         fc.property(
           fc.nat({ max: 100_000 }),
           claims,

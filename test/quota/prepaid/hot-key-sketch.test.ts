@@ -94,9 +94,9 @@ describe('HotKeySketch', () => {
     },
   );
 
-  test('keeps its error bounds for any stream', () => {
+  test('keeps its error bounds for any stream', async () => {
     const hit = fc.tuple(fc.nat({ max: 30 }).map(String), fc.integer({ min: 1, max: 50 }));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 12 }),
         fc.array(hit, { maxLength: 300 }),

@@ -96,7 +96,7 @@ export class PrepaidFleet {
 
   /** Advances time, delivers due calls, and runs each replica's review once per second. */
   advance(ms: number): void {
-    for (const end = this.now + ms; this.now < end; ) {
+    for (const end = this.now + ms; this.now < end;) {
       this.now += 1;
       const due = this.#events.filter(({ at }) => at <= this.now);
       this.#events = this.#events.filter(({ at }) => at > this.now);

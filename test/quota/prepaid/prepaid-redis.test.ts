@@ -43,7 +43,7 @@ function isAdmitted([settled]: readonly ChargeGroup[]): boolean {
 /** Charges until requests are consistently rejected. Returns the number allowed. */
 async function exhaust(store: PrepaidCounterStore): Promise<number> {
   let admitted = await promote(store);
-  for (let rejected = 0; rejected < 5 * CONCURRENCY; ) {
+  for (let rejected = 0; rejected < 5 * CONCURRENCY;) {
     const results = await Promise.all(
       Array.from({ length: CONCURRENCY }, () => sendGroups(store, [group(HOT)])),
     );

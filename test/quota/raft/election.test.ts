@@ -14,9 +14,9 @@ describe('election timer (3.4)', () => {
     expect(filterBodies(fixture.wait(1), 'pre-vote')).toHaveLength(2);
   });
 
-  test('picks a random timeout from [T, 2T) on each tick', () => {
+  test('picks a random timeout from [T, 2T) on each tick', async () => {
     const randoms = fc.integer({ min: 0, max: 999 }).map((thousandths) => thousandths / 1000);
-    fc.assert(
+    await fc.assert(
       fc.property(randoms, (random) => {
         const fixture = new Fixture();
         fixture.cluster.host('1').random = random;

@@ -10,9 +10,9 @@ const event = fc.noBias(fc.integer({ min: 0, max: 0xffffffff }));
 const events = fc.array(event, { minLength: 1, maxLength: EVENTS_MAX, size: 'max' });
 
 describe('with message loss, delay, duplication and crashes', () => {
-  test.each([1, 3, 5] as const)('a cluster of %i keeps every invariant', (voters) => {
+  test.each([1, 3, 5] as const)('a cluster of %i keeps every invariant', async (voters) => {
     let committed = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(events, (sequence) => {
         committed += runWithInvariants({ voters, events: sequence }).committedCount;
       }),
@@ -35,8 +35,8 @@ describe('after the faults stop', () => {
     testRounds(
       `${voters} voters elect one leader and apply the same log`,
       { short: 15, long: 100 },
-      (numRuns) => {
-        fc.assert(
+      async (numRuns) => {
+        await fc.assert(
           fc.property(events, (sequence) => {
             const { hosts } = runAndHeal({ voters, events: sequence });
             const nodes = [...hosts.values()].map(({ node }) => node);

@@ -144,15 +144,12 @@ describe('replicas that share limits', () => {
     { short: 8, long: 100 },
     async (numRuns) => {
       await fc.assert(
-        fc.asyncProperty(
-          fc.array(arbitraryStep, { minLength: 40, maxLength: 120 }),
-          async (steps) => {
-            const fleet = new LeasedFleet(...NAMES);
-            const checker = new LimitChecker(fleet);
-            const replicas = NAMES.map((name) => fleet.replica(name));
-            for (const step of steps) await runStep(step, { fleet, checker, replicas });
-          },
-        ),
+        fc.property(fc.array(arbitraryStep, { minLength: 40, maxLength: 120 }), async (steps) => {
+          const fleet = new LeasedFleet(...NAMES);
+          const checker = new LimitChecker(fleet);
+          const replicas = NAMES.map((name) => fleet.replica(name));
+          for (const step of steps) await runStep(step, { fleet, checker, replicas });
+        }),
         { numRuns },
       );
     },
@@ -198,7 +195,7 @@ async function grantLate(
 
 async function exhaust({ fleet, checker, replicas }: Context): Promise<void> {
   for (const replica of replicas) {
-    for (let before = -1; before !== checker.admitted; ) {
+    for (let before = -1; before !== checker.admitted;) {
       before = checker.admitted;
       await chargeAndWait(fleet, replica, COUNT, (hits) => checker.count(hits));
     }

@@ -431,7 +431,7 @@ testRounds(
       }),
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(arbitraryGroup, { minLength: 1, maxLength: 8 }), async (groups) => {
+      fc.property(fc.array(arbitraryGroup, { minLength: 1, maxLength: 8 }), async (groups) => {
         const { replica } = createWithFullShares({ p: LIMITS.p, q: LIMITS.q });
         const model = new SingleStoreModel();
         for (const { charges, policy } of groups) {

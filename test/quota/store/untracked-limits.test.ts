@@ -40,7 +40,7 @@ function setQuota(resource: string, exists: boolean): void {
 
 /** Advances time and renews `b`'s lease without ticking the grantor, so that no resource is removed. */
 function advance(ms: number, onStep?: () => void): void {
-  for (const end = fleet.now + ms; fleet.now < end; ) {
+  for (const end = fleet.now + ms; fleet.now < end;) {
     fleet.now += STEP_MS;
     onStep?.();
     if (fleet.now >= fleet.holder('b').nextRequestAt) fleet.renew('b');

@@ -8,7 +8,6 @@ import type { Environment } from '../../../src/settings/read-settings.ts';
 import { ControlPlane, startControlPlane } from '../../config/xds/control-plane.ts';
 import { readPem, resolvePem } from '../../protocol/tls/pems.ts';
 import { freePort } from '../../support/free-ports.ts';
-import { stubNodeVersion } from '../../support/runner/node-version.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 import { createTestLogger } from '../../support/test-logger.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
@@ -49,7 +48,7 @@ test('XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES refuses a larger response', async () => {
   await expect.poll(readLog).toMatch(/larger than max \(\d+ vs\.? 50\)/);
 });
 
-describe.each([process.versions.node, '26.0.0'])('on Node %s', { tags: 'slow' }, (version) => {
+describe('with TLS', { tags: 'slow' }, () => {
   test.each([
     ['server', '', /connected to the xDS/],
     ['envoy', '', /does not match certificate/],
@@ -59,7 +58,6 @@ describe.each([process.versions.node, '26.0.0'])('on Node %s', { tags: 'slow' },
   ])(
     'the %s certificate with CONFIG_GRPC_XDS_SERVER_TLS_SAN=%s logs %s',
     async (name, san, line) => {
-      stubNodeVersion(version);
       using server = new ControlPlane();
       const pair = { cert_chain: readPem(name), private_key: readPem(`${name}.key`) };
       await server.listen(0, ServerCredentials.createSsl(null, [pair]));
@@ -75,9 +73,8 @@ describe.each([process.versions.node, '26.0.0'])('on Node %s', { tags: 'slow' },
 });
 
 test.each(['', 'dns:///', 'ipv4:'])(
-  'the address in %s127.0.0.1 is not sent as SNI, which Node 26 refuses',
+  'the address in %s127.0.0.1 is not sent as SNI, which Node refuses',
   async (scheme) => {
-    stubNodeVersion('26.0.0');
     const serverName = Promise.withResolvers<string>();
     await using server = createServer({
       SNICallback: (name, finish) => {

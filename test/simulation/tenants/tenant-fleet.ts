@@ -127,7 +127,7 @@ export class TenantFleet {
 
   /** Sends every request to every replica, until a whole round is rejected. */
   async exhaust(requests: readonly TestCharge[]): Promise<void> {
-    for (let remaining = requests; remaining.length > 0; ) {
+    for (let remaining = requests; remaining.length > 0;) {
       const before = new Map(this.#allowed);
       for (const replica of this.replicas)
         for (const request of remaining) this.send(request, replica);

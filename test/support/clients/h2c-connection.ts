@@ -108,7 +108,7 @@ export class H2cConnection {
     this.#socket.setNoDelay(true);
     const idleTimeoutMs = options.idleTimeoutMs ?? IDLE_TIMEOUT_MS_DEFAULT;
     this.#socket.setTimeout(idleTimeoutMs, () => this.#fail('no response'));
-    this.#socket.on('data', (chunk) => this.#read(chunk));
+    this.#socket.on('data', (chunk: Buffer) => this.#read(chunk));
     this.#socket.on('error', (error) => this.#fail(error.message));
     this.#socket.on('close', () => this.#fail('connection closed'));
     // With the server's dynamic table disabled, identical header blocks always decode to the same headers.

@@ -109,7 +109,7 @@ export function call(streamId: number, text: string, fields: Fields = callFields
 export function describeFrames(bytes: Uint8Array): string[] {
   const buffer = Buffer.from(bytes);
   const lines: string[] = [];
-  for (let offset = 0; offset < buffer.length; ) {
+  for (let offset = 0; offset < buffer.length;) {
     const end = offset + 9 + buffer.readUIntBE(offset, 3);
     const type = TYPES[buffer[offset + 3] as number] as TypeName;
     const flags = buffer[offset + 4] as number;

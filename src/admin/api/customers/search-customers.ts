@@ -151,5 +151,5 @@ function compileSearch(text: string): (entries: Entries) => boolean {
 }
 
 function compileSubstring(text: string): RegExp {
-  return new RegExp(text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'i');
+  return new RegExp(RegExp.escape(text), 'i');
 }

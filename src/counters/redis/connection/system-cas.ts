@@ -48,13 +48,7 @@ function readDefaultCas({ file, folders }: SystemCaPaths): readonly string[] {
   const texts = [bundle, ...folderFiles.slice(0, FILES_MAX).map(readOptionalFile)];
   const found = texts.flatMap((text) => text.match(PEM) ?? []);
   // Most certificates appear several times, and each copy slows down every TLS context rebuild.
-  return [...new Set([...getNodeCas(), ...found].map(normalizePem))];
-}
-
-/** Before Node 22.15, the result omits NODE_EXTRA_CA_CERTS, which Node doesn't expose. */
-function getNodeCas(): readonly string[] {
-  const { getCACertificates } = tls as Partial<{ getCACertificates(type: 'default'): string[] }>;
-  return getCACertificates?.('default') ?? tls.rootCertificates;
+  return [...new Set([...tls.getCACertificates('default'), ...found].map(normalizePem))];
 }
 
 function normalizePem(pem: string): string {

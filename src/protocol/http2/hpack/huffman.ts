@@ -141,7 +141,7 @@ export function encodeHuffman(text: string, out: Uint8Array, offset: number): nu
     const symbol = text.charCodeAt(i) & 0xff;
     const code = CODES[symbol] as number;
     // Takes 8 bits at a time, because 7 pending bits and a 30-bit code would not fit in 32 bits.
-    for (let remainingBits = CODE_BITS[symbol] as number; remainingBits > 0; ) {
+    for (let remainingBits = CODE_BITS[symbol] as number; remainingBits > 0;) {
       const bitCount = Math.min(remainingBits, 8);
       remainingBits -= bitCount;
       pending = (pending << bitCount) | ((code >>> remainingBits) & ((1 << bitCount) - 1));

@@ -41,7 +41,7 @@ export interface DiskFile {
 
 /** Writes all of `bytes`, continuing after partial writes. */
 export async function writeAll(file: DiskFile, bytes: Uint8Array, offset: number): Promise<void> {
-  for (let written = 0; written < bytes.length; ) {
+  for (let written = 0; written < bytes.length;) {
     const count = await file.write(bytes.subarray(written), offset + written);
     if (count <= 0)
       throw new StorageError('io', 'write failed: 0 bytes were written and no error was reported');

@@ -64,7 +64,7 @@ export function readFrame(bytes: Uint8Array, offset: number): RecordFrame | Inva
 
 /** Splits the range at sector boundaries, and returns true if any part is all zeros. */
 export function hasZeroedSector(bytes: Uint8Array, from: number, to: number): boolean {
-  for (let start = from; start < to; ) {
+  for (let start = from; start < to;) {
     const end = Math.min((Math.floor(start / SECTOR_BYTES) + 1) * SECTOR_BYTES, to);
     if (bytes.subarray(start, end).every((byte) => byte === 0)) return true;
     start = end;

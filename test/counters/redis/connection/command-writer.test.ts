@@ -30,8 +30,8 @@ const text = fc.oneof(
   fc.string({ unit: 'binary-ascii', maxLength: 120 }),
 );
 
-test('encodes any two-piece argument as ioredis does', () => {
-  fc.assert(
+test('encodes any two-piece argument as ioredis does', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 12 }), (pieces) => {
       const parts = pieces.map(([first, second]) => first + second);
       expect(encodeWithWriter(pieces)).toBe(encodeWithIoredis(parts));
@@ -46,11 +46,11 @@ test('joins a surrogate pair that is split across the pieces', () => {
   expect(encodeWithWriter([[`a${high}`, 'b']])).toBe(encodeWithIoredis(['a\ufffdb']));
 });
 
-test('encodes integers as text', { tags: 'slow' }, () => {
+test('encodes integers as text', { tags: 'slow' }, async () => {
   const powers = Array.from({ length: 16 }, (_, digits) => 10 ** digits);
   const edges = [...powers, ...powers.map((power) => power - 1), -1, Number.MAX_SAFE_INTEGER, 1e21];
   const values = fc.array(fc.maxSafeInteger(), { size: 'large' });
-  fc.assert(
+  await fc.assert(
     fc.property(values, (randomValues) => {
       const all = [...edges, ...randomValues];
       writer.start();

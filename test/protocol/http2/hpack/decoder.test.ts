@@ -174,9 +174,9 @@ describe('HPACK decoder, the dynamic table', () => {
     expect(decoder.generation).toBe(2);
   });
 
-  it('matches a simple list of the newest fields', () => {
+  it('matches a simple list of the newest fields', async () => {
     const names = fc.array(fc.stringMatching(/^[a-z]{1,20}$/), { maxLength: 80 });
-    fc.assert(
+    await fc.assert(
       fc.property(names, fc.integer({ min: 0, max: 600 }), (texts, bytesMax) => {
         const decoder = new HpackDecoder(bytesMax);
         let kept: string[] = [];
@@ -202,11 +202,11 @@ function takeFitting(texts: string[], bytesMax: number): string[] {
 }
 
 describe('HPACK decoder and encoder', () => {
-  it('round-trip any fields', () => {
+  it('round-trip any fields', async () => {
     const latin1 = fc
       .array(fc.integer({ min: 0, max: 255 }), { maxLength: 300 })
       .map((codes) => String.fromCharCode(...codes));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(latin1, latin1), { maxLength: 8 }), (fields) => {
         const block = encodeHeaders(fields);
         const texts = fields.map(([name, value]) => `${name}: ${value}`);
@@ -215,8 +215,8 @@ describe('HPACK decoder and encoder', () => {
     );
   });
 
-  it('handle arbitrary bytes without throwing', { tags: 'slow' }, () => {
-    fc.assert(
+  it('handle arbitrary bytes without throwing', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 8 }), (blocks) => {
         const decoder = new HpackDecoder(128);
         for (const block of blocks) decode(decoder, block, 500);

@@ -141,7 +141,7 @@ export class Fleet {
   }
   /** Advances time in 50 ms steps, ticking the grantor and renewing the leases that are due. */
   advance(ms: number, onStep?: () => void): void {
-    for (const end = this.now + ms; this.now < end; ) {
+    for (const end = this.now + ms; this.now < end;) {
       this.now += 50;
       this.tick();
       onStep?.();

@@ -57,8 +57,8 @@ describe('a record', () => {
       entries: logged.map((fields, i) => ({ index: first + i, ...fields })),
     }));
 
-  test('survives a round trip', () => {
-    fc.assert(
+  test('survives a round trip', async () => {
+    await fc.assert(
       fc.property(anyRecord, fc.maxSafeNat(), (original, number) => {
         const frame = readFrame(encodeRecord(original, number), 0);
         if ('what' in frame) throw new Error(frame.what);
@@ -68,8 +68,8 @@ describe('a record', () => {
     );
   });
 
-  test('throws only MalformedBytes when decoding arbitrary bytes', () => {
-    fc.assert(
+  test('throws only MalformedBytes when decoding arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         try {
           decodeRecord(bytes);

@@ -6,7 +6,6 @@ import type { PeerServerOptions } from '../../../../src/quota/peers/transport/pe
 import type { PeerTls } from '../../../../src/quota/peers/transport/peer-tls.ts';
 import { assertPeerTls } from '../../../../src/service/tls/quota-tls.ts';
 import { until } from '../../../support/child.ts';
-import { stubNodeVersion } from '../../../support/runner/node-version.ts';
 import {
   openServer,
   TestLink,
@@ -45,18 +44,13 @@ describe('TLS between voters', () => {
     await client.waitForConnection();
   });
 
-  it.each([process.versions.node, '26.0.0'])(
-    'on Node %s, checks the certificate of a voter that is listed by IP address against that address',
-    async (version) => {
-      stubNodeVersion(version);
-      const options = { tls: VALID_TLS, host: '127.0.0.1' };
-      await (await openPair(VALID_TLS, options)).client.waitForConnection();
-      await expectNoConnection(await openPair(loadTls('envoy'), options));
-    },
-  );
+  it('checks the certificate of a voter that is listed by IP address against that address', async () => {
+    const options = { tls: VALID_TLS, host: '127.0.0.1' };
+    await (await openPair(VALID_TLS, options)).client.waitForConnection();
+    await expectNoConnection(await openPair(loadTls('envoy'), options));
+  });
 
-  it('sends no IP address as SNI, which Node 26 refuses', async () => {
-    stubNodeVersion('26.0.0');
+  it('sends no IP address as SNI, which Node refuses', async () => {
     const server = createServer(VALID_TLS, (socket) => socket.destroy());
     onTestFinished(() => void server.close());
     await once(server.listen(0, '127.0.0.1'), 'listening');
