@@ -19,7 +19,7 @@ import { dirname, join } from 'node:path';
 import { findNpmFolder } from './machine-npm.ts';
 import type { Podman } from './podman.ts';
 
-/** Node needs these in addition to the essential packages. Node 26 also needs libatomic. */
+/** Node needs these in addition to the essential packages. */
 const EXTRA_PACKAGES = ['libstdc++6', 'libatomic1'];
 const EXCLUDED_PATHS = /^\/usr\/share\/(doc|info|locale|man|zoneinfo)\//;
 /** `dpkg -L` prints thousands of paths. */
@@ -65,7 +65,9 @@ function listPackageFiles(packages: readonly string[]): string[] {
     .filter((path) => path.startsWith('/') && path !== '/.' && !EXCLUDED_PATHS.test(path))
     // Resolves folder symlinks, because a package may list /bin/sh while /bin is a link to /usr/bin.
     .map((path) => join(resolveFolder(dirname(path)), path.slice(dirname(path).length)))
-    .filter((path) => existsSync(path));
+    .filter((path) => existsSync(path))
+    // A link can lead out of its package, as it does after a newer GCC has installed its own libstdc++.
+    .flatMap((path) => [path, realpathSync(path)]);
   return [...new Set(['/bin', '/lib', '/lib64', '/sbin', ...paths])]
     .filter((path) => existsSync(path))
     .map((path) => path.slice(1));
