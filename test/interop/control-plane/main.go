@@ -61,8 +61,8 @@ func (h *heard) callbacks() serverv3.Callbacks {
 			h.add("opened")
 			return nil
 		},
-		StreamClosedFunc: func(int64, *corev3.Node) { h.add("closed") },
-		StreamRequestFunc: func(_ int64, request *discoveryv3.DiscoveryRequest) error {
+		StreamClosedFunc: func(context.Context, int64, *corev3.Node) { h.add("closed") },
+		StreamRequestFunc: func(_ context.Context, _ int64, request *discoveryv3.DiscoveryRequest) error {
 			switch {
 			case request.GetErrorDetail() != nil:
 				h.add("refused %q", request.GetErrorDetail().GetMessage())

@@ -1,7 +1,7 @@
 // The module path is below Envoy Gateway's, so that Go allows imports of its internal packages.
 module github.com/envoyproxy/gateway/weirtest
 
-go 1.26.7
+go 1.27.0
 
 require (
 	github.com/envoyproxy/gateway v1.9.1
