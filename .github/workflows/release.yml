@@ -80,7 +80,7 @@ jobs:
     timeout-minutes: 300 # The mutation stage takes over three hours on two cores.
     # The tests need root on Debian, and Go. Podman and the network namespaces need the privileges.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -15,7 +15,7 @@ jobs:
     timeout-minutes: 60
     # The tests install Debian packages as root.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
