@@ -18,7 +18,7 @@ descriptors:
     rate_limit: { name: monthly, unit: month, starts_on: 1, requests_per_unit: 10, plans: { pro: 100, team: 1000 } }
 `,
 };
-/** Node.js 24 derives this size from a memory limit of 512 MiB. */
+/** Node.js derives this size from a memory limit of 512 MiB. */
 const OLD_SPACE = '--max-old-space-size=256';
 const RUN_MS_MAX = 180_000;
 const POLL_MS = 250;

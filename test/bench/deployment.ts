@@ -25,8 +25,8 @@ for _, key in ipairs(redis.call('KEYS', ARGV[1])) do sum = sum + redis.call('GET
 return sum`;
 /** A closed loop is a permanent overload, in which Weir would shed calls and stop waiting for Redis. */
 const UNDER_OVERLOAD = { REDIS_TIMEOUT: '5s', GRPC_OVERLOAD_CONTROL: 'false' };
-/** Node.js 24 derives this heap from a memory limit of 512 MiB. It has a 1 MiB semi-space, unless Weir sets another. */
-const SMALL_HEAP = '--max-heap-size=259';
+/** Node.js derives this heap from a memory limit of 512 MiB. It has a 4 MiB semi-space, unless Weir sets another. */
+const SMALL_HEAP = '--max-heap-size=268';
 /** The share of a fixed-rate round that the p99 omits, because its connections are new. */
 const LEAD_RATIO = 0.1;
 const LOOPBACK = '127.0.0.1';
