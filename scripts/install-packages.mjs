@@ -13,6 +13,7 @@ import { withFileLock } from './exclusive.mjs';
 import { buildNpmCommand } from './npm-command.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
+const NODE_MAJOR_MIN = 26;
 
 /**
  * Returns the paths of the packages in `lock` that are missing or have the wrong version.
@@ -62,13 +63,18 @@ function install() {
   if (result.status === 0) return;
   const reason = result.error?.message ?? `exit code ${result.status ?? result.signal}`;
   throw new Error(
-    `npm ci failed (${reason}). Check that Node.js is 26 or later, that the npm registry is reachable, that this folder is ` +
+    `npm ci failed (${reason}). Check that the npm registry is reachable, that this folder is ` +
       'writable, and that package-lock.json is unchanged (git status). Then run the command again.',
   );
 }
 
 /** @param {{ runtimeOnly?: boolean }} [options] */
 export async function installPackages({ runtimeOnly = false } = {}) {
+  const { versions, execPath } = process;
+  if (Number.parseInt(versions.node, 10) < NODE_MAJOR_MIN)
+    throw new Error(
+      `${execPath} is Node.js ${versions.node}. Use Node.js ${NODE_MAJOR_MIN} or later`,
+    );
   if (isInstalled(runtimeOnly)) return;
   await withFileLock(join(ROOT, '.cache/install-packages.lock'), () => {
     // Another process may have installed the packages while this one waited for the lock.
