@@ -44,6 +44,8 @@ export interface FleetOptions {
   readonly env?: (replica: number) => Readonly<Record<string, string>>;
   /** The default is loopback without partitions. Peers on other addresses do not use TLS. */
   readonly network?: Network;
+  /** Lists every voter under this name instead of its address. */
+  readonly peerName?: string;
   /** The initial ServiceOptions.main of every replica. */
   readonly main?: string;
   /** Overrides a voter's data directory. */
@@ -258,7 +260,7 @@ async function createReplicas(options: FleetOptions, root: string): Promise<Repl
   const tlsSettings = network?.isLoopback === false ? { QUOTA_INSECURE: 'true' } : MUTUAL_TLS;
   const replicas: Replica[] = [];
   for (const [index, id] of names.entries()) {
-    const peers = await formatPeers(index, voterPorts, network);
+    const peers = await formatPeers(index, voterPorts, options);
     const env = {
       LOG_LEVEL: 'info',
       LOG_FORMAT: 'json',
@@ -277,13 +279,13 @@ async function createReplicas(options: FleetOptions, root: string): Promise<Repl
 async function formatPeers(
   from: number,
   voterPorts: readonly number[],
-  network: Network | undefined,
+  { network, peerName }: FleetOptions,
 ): Promise<string> {
   const peers: string[] = [];
   for (const [to, port] of voterPorts.entries()) {
     const { peerHost } = network?.getLocation(to) ?? LOOPBACK;
     const reached = (await network?.route(from, to, port)) ?? port;
-    peers.push(`voter-${to + 1}=${peerHost}:${reached}`);
+    peers.push(`voter-${to + 1}=${peerName ?? peerHost}:${reached}`);
   }
   return peers.join(',');
 }

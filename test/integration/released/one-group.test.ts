@@ -150,7 +150,15 @@ describeWithReleasesSince('0.1.0', 'the data directories of a stopped group', (m
   test(
     'open with the hits that the release allowed, and share one group ID',
     async () => {
-      await using fleet = await Fleet.start({ voters: 3, lessees: 0, files: FILES, main });
+      // 0.11.0 and earlier would send a voter's IP address as SNI, which Node refuses.
+      const peerName = 'localhost';
+      await using fleet = await Fleet.start({
+        voters: 3,
+        lessees: 0,
+        files: FILES,
+        main,
+        peerName,
+      });
       const admitted = await checkAllReplicas(fleet);
       for (const replica of fleet.replicas) {
         await replica.stop();
