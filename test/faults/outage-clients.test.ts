@@ -23,6 +23,7 @@ import {
   readAbusers,
   runSteadyClients,
   WINDOW_MS,
+  warmUp,
 } from './fixtures/outage-clients.ts';
 import { isLong } from './profile.ts';
 import { RestartableRedis } from './restartable-redis.ts';
@@ -188,6 +189,7 @@ describeWithEnvoy('a Redis outage', (envoyPath) => {
       const { envoys, replicas } = deployed;
       if (scenario.also === 'an earlier outage with many clients')
         await playEarlierOutage(deployed);
+      await warmUp(Object.values(envoys));
       const outage = playOutage(deployed, scenario);
       const steady = await runSteadyClients(isLong ? envoys : {}, outage);
       const { failedAt, counted } = await outage;
