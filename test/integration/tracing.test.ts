@@ -1,5 +1,6 @@
 /** Tests the traces that a collector receives from the service. */
 import { beforeAll, describe, expect, test } from 'vitest';
+import { readPem, resolvePem } from '../protocol/tls/pems.ts';
 import { RlsClient } from '../support/clients/rls-client.ts';
 import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
 import {
@@ -195,6 +196,31 @@ test('traces /json in workers, with the request text and the configured service 
   });
   const { response } = spans.find(({ name }) => name === JSON_REST)?.attributes ?? {};
   expect(JSON.parse(String(response))).toMatchObject({ overallCode: 'OK' });
+});
+
+test('exports over HTTP directly, although the environment has a proxy', async () => {
+  await using proxy = await startOtlpSink();
+  const env = { http_proxy: proxy.url, HTTP_PROXY: proxy.url, no_proxy: '', NO_PROXY: '' };
+  const spans = await collectSpans(env, ({ client }) => client.shouldRateLimit(REQUEST));
+  expect(spans).toHaveLength(3);
+});
+
+test('exports with mutual TLS, and prefers the variables for traces', async () => {
+  await using sink = await startOtlpSink(() => 200, {
+    ca: readPem('ca'),
+    cert: readPem('server'),
+    key: readPem('server.key'),
+    requestCert: true,
+  });
+  const env = {
+    OTEL_EXPORTER_OTLP_ENDPOINT: sink.url,
+    OTEL_EXPORTER_OTLP_CERTIFICATE: resolvePem('renewed/new-ca'),
+    OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE: resolvePem('ca'),
+    OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE: resolvePem('envoy'),
+    OTEL_EXPORTER_OTLP_CLIENT_KEY: resolvePem('envoy.key'),
+  };
+  await collectSpans(env, ({ client }) => client.shouldRateLimit(REQUEST));
+  expect(sink.spans).toHaveLength(3);
 });
 
 test('keeps responding when the collector fails, and drops spans when it hangs', async () => {

@@ -10,7 +10,6 @@ import {
 } from '@opentelemetry/api';
 import { getNumberFromEnv, setGlobalErrorHandler } from '@opentelemetry/core';
 import { OTLPTraceExporter as GrpcExporter } from '@opentelemetry/exporter-trace-otlp-grpc';
-import { OTLPTraceExporter as HttpExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import {
   detectResources,
   envDetector,
@@ -19,6 +18,7 @@ import {
 } from '@opentelemetry/resources';
 import { AlwaysOnSampler, BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { getErrorMessage } from '../../core/error-text.ts';
+import { createHttpExporter } from './http-exporter.ts';
 import { SpanWriter, TraceIdGenerator } from './span-writer.ts';
 import type { SpanCounts, TracingOptions } from './tracing-options.ts';
 
@@ -48,7 +48,7 @@ export function createSpanWriter(
     idGenerator: ids,
     spanProcessors: [
       new BatchSpanProcessor({
-        exporter: options.protocol === 'grpc' ? new GrpcExporter() : new HttpExporter(),
+        exporter: options.protocol === 'grpc' ? new GrpcExporter() : createHttpExporter(),
         maxQueueSize: queueSize,
         maxExportBatchSize: Math.min(
           queueSize,

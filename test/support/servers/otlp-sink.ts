@@ -1,7 +1,9 @@
 /** OTLP trace collectors that record the spans they receive. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import type { TlsOptions } from 'node:tls';
 import { Server, ServerCredentials, type ServerUnaryCall, type sendUnaryData } from '@grpc/grpc-js';
 
 export interface ReceivedSpan {
@@ -28,9 +30,14 @@ export interface OtlpSink extends AsyncDisposable {
 }
 
 /** `getStatus` returns the HTTP status for each export, or 0 to never respond. */
-export async function startOtlpSink(getStatus = (): number => 200): Promise<OtlpSink> {
+export async function startOtlpSink(
+  getStatus = (): number => 200,
+  tls?: TlsOptions,
+): Promise<OtlpSink> {
   const spanLog = new SpanLog();
-  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+  const server = tls === undefined ? createServer() : createTlsServer(tls);
+  server.keepAliveTimeout = 0;
+  server.on('request', (request, response) => {
     const chunks: Buffer[] = [];
     request.on('data', (chunk: Buffer) => chunks.push(chunk));
     request.on('end', () => {
@@ -42,7 +49,7 @@ export async function startOtlpSink(getStatus = (): number => 200): Promise<Otlp
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${(server.address() as AddressInfo).port}`,
     spans: spanLog.spans,
     received: (count) => spanLog.received(count),
     [Symbol.asyncDispose]: async () => {
