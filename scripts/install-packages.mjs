@@ -68,13 +68,18 @@ function install() {
   );
 }
 
-/** @param {{ runtimeOnly?: boolean }} [options] */
-export async function installPackages({ runtimeOnly = false } = {}) {
+/** Throws on an older Node.js, where the bundler or the source would fail with an unrelated error. */
+export function checkNodeVersion() {
   const { versions, execPath } = process;
   if (Number.parseInt(versions.node, 10) < NODE_MAJOR_MIN)
     throw new Error(
       `${execPath} is Node.js ${versions.node}. Use Node.js ${NODE_MAJOR_MIN} or later`,
     );
+}
+
+/** @param {{ runtimeOnly?: boolean }} [options] */
+export async function installPackages({ runtimeOnly = false } = {}) {
+  checkNodeVersion();
   if (isInstalled(runtimeOnly)) return;
   await withFileLock(join(ROOT, '.cache/install-packages.lock'), () => {
     // Another process may have installed the packages while this one waited for the lock.
