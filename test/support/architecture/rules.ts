@@ -45,7 +45,7 @@ export const FILE_RULES: readonly FileRule[] = [
     findViolations: forbid(/(?<![.#\w])process\s*\.\s*env\b/g),
   },
   {
-    // Newer versions of Node return a string itself, so a slice would keep its whole source alive.
+    // Node returns the string itself, so a slice would keep its whole source alive.
     name: 'src copies text with copyText, not with structuredClone',
     appliesTo: (path) => hasPrefix(path, 'src/') && !FILES_THAT_CLONE_OBJECTS.includes(path),
     findViolations: forbid(/\bstructuredClone\b/g),
