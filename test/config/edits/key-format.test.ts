@@ -17,7 +17,8 @@ const file = (...limits: string[]) =>
 const CARRY = 'Counters carry over';
 const MOVED =
   'Counters reset, because another limit comes first, which changes the keys with KEY_FORMAT=reference';
-const ADVICE = `${MOVED} (list monthly first to keep the counts)`;
+const UNDO = 'an undo brings back the earlier ones';
+const ADVICE = `${MOVED} (list monthly first to keep the current counts; ${UNDO})`;
 
 function diff(old: string, next: string, format: string) {
   const paths = [old, next].map((shop) => createLimitsDirectory({ shop }));
@@ -68,6 +69,18 @@ test.each([
   );
   expect(history).toContain(text);
   expect((await replica.send('customer=acme')).status).toBe(status);
+});
+
+test('undoing a limit in front brings back the earlier count, as its diff says', async () => {
+  const { port: redisPort } = await startOwnRedis();
+  const env = { KEY_FORMAT: 'reference' };
+  const start = (...limits: string[]) => startReplica(file(...limits), { redisPort, env });
+  await (await start(MONTHLY)).send('customer=acme@3000');
+  const mistaken = await start(BURST, MONTHLY);
+  expect((await mistaken.send('customer=acme')).status).toBe(200);
+  const repair = createLimitsDirectory({ shop: file(MONTHLY, BURST) });
+  expect((await mistaken.weir('diff', repair, '--for', '0'))[1]).toContain(UNDO);
+  expect((await (await start(MONTHLY, BURST)).send('customer=acme')).status).toBe(429);
 });
 
 test.each([
