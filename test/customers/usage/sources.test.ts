@@ -17,6 +17,7 @@ import { chargeSync } from '../../contract/charges.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
+import { findSlotOwners } from '../../support/redis/cluster-slots.ts';
 import { connectRedis } from '../../support/redis/redis-access.ts';
 import type { RedisNode } from '../../support/redis/redis-node.ts';
 import { startServerlessRedis } from '../../support/redis/serverless-redis.ts';
@@ -253,7 +254,8 @@ describe('in a cluster', () => {
 
   test('a scan covers both primaries, and fails if a slot moves or has no primary', async () => {
     await using cluster = await startClusterFixture({ primaries: 2, hasReplicas: false });
-    const owners = await Promise.all(bins.slots.map((slot) => cluster.findOwner(slot)));
+    const slotOwners = await findSlotOwners(cluster.nodes());
+    const owners = bins.slots.map((slot) => slotOwners[slot]);
     const from = owners[0] as RedisNode;
     const to = owners.find((node) => node !== from) as RedisNode;
     const source = openSource(from.port, 'CLUSTER');
