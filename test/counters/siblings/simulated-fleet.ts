@@ -25,7 +25,9 @@ export class SharedStore extends FailingStore {
 export class SimulatedFleet {
   elapsedMs = 0;
   readonly now = () => START + this.elapsedMs;
-  readonly redis = new SharedStore(this.now);
+  /** How old a reading is when it arrives, or how far the Redis clock is behind. */
+  redisLagMs = 0;
+  readonly redis = new SharedStore(() => this.now() - this.redisLagMs);
   readonly replicas;
   /** Every batch that has left any replica. */
   readonly batches: (Batch & { isFull: boolean })[] = [];
