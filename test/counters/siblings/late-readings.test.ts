@@ -46,11 +46,20 @@ test('readings that alternate between two slices do not age the hits', () => {
   using fleet = new SimulatedFleet(1, RULE);
   fleet.advanceTo(SLICE_MS / 2);
   expect(fleet.allowed('user=eve@100', 2, [0], 0)).toBe(1);
-  for (const lagMs of [-1, 1, -1, 1, -1, 1]) {
+  for (const lagMs of [-5, 0, -5, 0, -5, 0]) {
     fleet.redisLagMs = lagMs;
     fleet.send(0, 'user=eve');
   }
   fleet.fail();
   fleet.advanceTo(1000 + SLICE_MS - 1);
+  expect(fleet.send(0, 'user=eve')).toBe(false);
+});
+
+test('a Redis clock that is slightly ahead frees no quota early', () => {
+  using fleet = new SimulatedFleet(1, RULE);
+  fleet.redisLagMs = -1;
+  expect(fleet.allowed('user=eve@100', 2, [0], 0)).toBe(1);
+  fleet.fail();
+  fleet.advanceTo(1000 + SLICE_MS - 2);
   expect(fleet.send(0, 'user=eve')).toBe(false);
 });
