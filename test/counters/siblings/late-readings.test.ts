@@ -1,4 +1,4 @@
-/** A sliding window's outage that follows readings from another slice than the replica's own clock shows. */
+/** Outages that start after Redis and a replica have placed a sliding window's reading in different slices. */
 import { describe, expect, test } from 'vitest';
 import { SimulatedFleet } from './simulated-fleet.ts';
 
