@@ -84,6 +84,18 @@ const awaitService = (scene: Scene) =>
     ROUND_MS,
   );
 
+/**
+ * Between a repair's edit and its `weir override clear`, a replica rightly finds a leftover override. If it learns of
+ * the clear just after a poll, it needs one more poll to end the report.
+ */
+const awaitNoLeftover = ({ fleet }: Scene) =>
+  until(
+    () => Promise.all(fleet.replicas.map(({ metrics }) => metrics())),
+    (pages) => pages.every((page) => !page.includes('weir_problem{kind="leftover_override"')),
+    NEXT_POLL_MS,
+    ROUND_MS,
+  );
+
 /** A pending alert counts, so that the recording need not outlast the longest delay. */
 const listAlerts = (range: string, selector = ''): string =>
   `group by (alertname, severity, kind) (last_over_time(ALERTS{${selector}}${range}))`;
@@ -143,6 +155,7 @@ export async function runFix(
   await fix.repair(scene);
   await awaitService(scene);
   await pause(NEXT_POLL_MS);
+  await awaitNoLeftover(scene);
   await fleet.record(endsWithinMinutes + 1, traffic);
 
   // Allowing everything would pass the other checks too.
