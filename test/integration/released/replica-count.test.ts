@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
+import { connectRedis } from '../../support/redis/redis-access.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
@@ -11,17 +12,38 @@ descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 30 } }
 `;
 
+/**
+ * Waits until each of `processes` has read the complete list of replicas. The gauges cannot show this: they report the
+ * maximum over the workers, and round a replica's fraction up.
+ */
+async function awaitDiscovery(redisPort: number, processes: number): Promise<void> {
+  const redis = connectRedis(redisPort);
+  const [key = ''] = await redis.keys('weir:serving*');
+  const readEntries = async () => (await redis.get(key))?.split(' ') ?? [];
+  await expect.poll(readEntries).toHaveLength(processes);
+  // An entry ends with the time of its heartbeat. A second heartbeat proves that the first one's reply was handled.
+  for (const _ of [1, 2]) {
+    const earlier = new Set(await readEntries());
+    const readRenewed = async () => (await readEntries()).filter((entry) => !earlier.has(entry));
+    await expect.poll(readRenewed).toHaveLength(processes);
+  }
+  redis.disconnect();
+}
+
 describeWithReleased(PREVIOUS_RELEASE, 'replicas count each other', (main) => {
   test('and only the previous release divides a limit during an outage', async () => {
     await using redis = await startRedis();
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: redis.port };
     const ADMIN_PORT = String(await freePort());
     await using previous = await startService({ ...options, main, env: { ADMIN_PORT } });
-    await using workers = await startService({ ...options, env: { WORKERS: '2' } });
+    // The workers end with hits that they cannot write, and would wait 20 s for Redis.
+    const env = { WORKERS: '2', DRAIN_TIMEOUT: '1s' };
+    await using workers = await startService({ ...options, env });
     const replica = await startReplica(LIMITS, { redisPort: redis.port });
     await expect.poll(replica.metrics).toContain('weir_local_share_replicas 3\n');
     await expect.poll(() => workers.metricSum('weir_local_share_replicas')).toBe(3);
     await previous.waitForMetric('weir_local_share_replicas', 3);
+    await awaitDiscovery(redis.port, 4);
     await redis.stop();
     expect(await replica.allowed('user=ann@20', 1)).toBe(1);
     // Each worker gets a batch, and the previous release none.
