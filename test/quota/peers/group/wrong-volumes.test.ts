@@ -47,7 +47,9 @@ test(
     await Promise.all(fixture.members.map(({ group }) => group.stop()));
 
     const voters = await Promise.all(ids.map((id) => fixture.addVoter(id)));
-    await spend(await fixture.waitForLeader(voters), 'bob');
+    await fixture.waitForLeader(voters);
+    // The spender must be a voter that restarts below. One that keeps running would ask the resumed group for a share.
+    await spend(voters[0]!, 'bob');
     const founding = { kind: 'group-founded', groupId: voters[0]!.group.groupId };
     for (const { events } of voters) expect(events).toContainEqual(founding);
     expect(founding.groupId).not.toBe(groupId);
