@@ -7,7 +7,11 @@ import {
   SnackbarProvider,
 } from '@perses-dev/components';
 import { ViewDashboard } from '@perses-dev/dashboards';
-import { dynamicImportPluginLoader, PluginRegistry } from '@perses-dev/plugin-system';
+import {
+  dynamicImportPluginLoader,
+  getPluginModuleCompoundKey,
+  PluginRegistry,
+} from '@perses-dev/plugin-system';
 import * as prometheus from '@perses-dev/prometheus-plugin';
 import * as stat from '@perses-dev/stat-chart-plugin';
 import * as table from '@perses-dev/table-plugin';
@@ -37,11 +41,20 @@ const datasources = {
   listGlobalDatasources: async () => [SOURCE],
   buildProxyUrl: () => '/prometheus',
 };
+
+/* A package exports its plugins by name, but the registry looks them up by kind, name and version. */
+function toPluginImport(exports) {
+  const resource = exports.getPluginModule();
+  const { version } = resource.metadata;
+  const entries = resource.spec.plugins.map(({ kind, spec: { name } }) => [
+    getPluginModuleCompoundKey({ kind, name, version }),
+    exports[name],
+  ]);
+  return { resource, importPlugin: async () => Object.fromEntries(entries) };
+}
+
 const plugins = dynamicImportPluginLoader(
-  [prometheus, stat, table, timeseries].map((plugin) => ({
-    resource: plugin.getPluginModule(),
-    importPlugin: async () => plugin,
-  })),
+  [prometheus, stat, table, timeseries].map(toPluginImport),
 );
 const theme = getTheme('light');
 const queries = new QueryClient({ defaultOptions: { queries: { retry: 0 } } });

@@ -35,9 +35,7 @@ export function buildViewer(): void {
   const installed = join(MODULES, '.installed');
   if (!existsSync(installed) || readFileSync(installed, 'utf8') !== wanted) {
     console.error('weir: installing the dashboard renderer (once per clone)');
-    // The published plugins have conflicting peer dependencies.
-    const flags = ['ci', '--legacy-peer-deps', '--no-audit', '--no-fund'];
-    const [command, args] = buildNpmCommand(flags);
+    const [command, args] = buildNpmCommand(['ci', '--no-audit', '--no-fund']);
     run(command, args, TOOLS);
     writeFileSync(installed, wanted);
   }
