@@ -38,7 +38,7 @@ const files = new Map(
 files.set(top, join(folder, 'overview-problems.png'));
 const outageFiles = new Map([[overview, join(folder, 'trouble.png')]]);
 
-buildViewer();
+await buildViewer();
 const { envoy, prometheus } = readPrograms();
 await using fixture = await startMonitoringFixture({
   envoy: requirePath(envoy),

@@ -1,13 +1,13 @@
 /** Renders dashboards in Chromium, using the page in tools/dashboards and a proxy to Prometheus. */
 import { execFile, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { buildNpmCommand } from '../../../../scripts/npm-command.mjs';
 import { fromApt, fromPath } from '../../../../scripts/program-sources.mjs';
+import { installTools } from '../../../../scripts/tools.mjs';
 import { type GrafanaDashboard, toPerses } from './perses.ts';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
@@ -30,15 +30,8 @@ function run(command: string, args: readonly string[], cwd: string): void {
 }
 
 /** The first build takes several minutes. */
-export function buildViewer(): void {
-  const wanted = readFileSync(join(TOOLS, 'package-lock.json'), 'utf8');
-  const installed = join(MODULES, '.installed');
-  if (!existsSync(installed) || readFileSync(installed, 'utf8') !== wanted) {
-    console.error('weir: installing the dashboard renderer (once per clone)');
-    const [command, args] = buildNpmCommand(['ci', '--no-audit', '--no-fund']);
-    run(command, args, TOOLS);
-    writeFileSync(installed, wanted);
-  }
+export async function buildViewer(): Promise<void> {
+  await installTools(TOOLS);
   mkdirSync(BUILT, { recursive: true });
   run(
     join(MODULES, '.bin/esbuild'),
