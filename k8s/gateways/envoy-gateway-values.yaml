@@ -13,7 +13,7 @@ config:
         rateLimitDeployment:
           container:
             # Your Weir image. It takes precedence over global.images.ratelimit.image and global.imageRegistry.
-            image: registry.example/weir:0.17.0
+            image: registry.example/weir:0.18.0
           patch:
             type: StrategicMerge
             value:

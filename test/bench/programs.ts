@@ -10,7 +10,7 @@ import type { Column } from './rows.ts';
 import { formatLimits } from './traffic.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-export const PREVIOUS = { version: '0.16.2', part: 'weir0162' } as const;
+export const PREVIOUS = { version: '0.17.0', part: 'weir017' } as const;
 const NOT_COPIED = new Set(['.cache', '.git', 'dist', 'node_modules', 'test', 'tools']);
 
 export interface Program {

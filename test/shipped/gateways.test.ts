@@ -135,7 +135,7 @@ test('the documented kustomization sets a custom image and limits', async () => 
   const manifests = await renderKustomization(folder);
   await validate(manifests);
   const text = JSON.stringify(manifests);
-  expect(text).toContain('"image":"registry.example/weir:0.17.0"');
+  expect(text).toContain('"image":"registry.example/weir:0.18.0"');
   expect(text).toContain('{"shop.yaml":"domain: shop');
   expect(text).not.toContain('example.yaml');
 });

@@ -65,6 +65,7 @@ const NAMES = {
   weir016: 'Weir 0.16.0',
   weir0161: 'Weir 0.16.1',
   weir0162: 'Weir 0.16.2',
+  weir017: 'Weir 0.17.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
 export type Programs = Readonly<Record<ProgramKey, ProgramLocation>>;
@@ -176,6 +177,7 @@ const RELEASES = {
   '0.16.0': 'weir016',
   '0.16.1': 'weir0161',
   '0.16.2': 'weir0162',
+  '0.17.0': 'weir017',
 } as const;
 export type Release = keyof typeof RELEASES;
 
