@@ -13,6 +13,8 @@ const LIMITS = `descriptors:
   - { key: billed, rate_limit: { unit: day, requests_per_unit: 9, keep_periods: 1 } }
   - { key: brief, rate_limit: { unit: minute, requests_per_unit: 9, keep_periods: 1 } }
   - { key: tokens, rate_limit: { unit: minute, requests_per_unit: 9 } }
+  - { key: recent, rate_limit: { unit: minute, requests_per_unit: 2, algorithm: sliding_window } }
+  - { key: drip, rate_limit: { unit: day, requests_per_unit: 9, algorithm: token_bucket } }
   - { key: banned, rate_limit: { unit: minute, requests_per_unit: 0 } }
 `;
 
@@ -26,6 +28,19 @@ testScenarios(LIMITS, {
   'expired calls take no concurrency slot': 'slots=a expired x5, slots=a x2, slots=a rejected',
   'expired calls count toward windows of an hour or more': `almost=a + hourly=a + smooth=a expired x3,
     count almost=a 0, count hourly=a 3, count smooth=a 3`,
+  'expired calls count toward windows that are 20 times as long as the pause': `tokens=a + recent=a expired pause=3000 x2,
+    count tokens=a 2, count recent=a 2, recent=a rejected`,
+  'expired calls skip a window that is less than 20 times as long as the pause': `tokens=a + recent=a expired pause=3001,
+    count tokens=a 0, count recent=a 0`,
+  'a brief pause adds nothing to buckets, concurrency limits and limits with block_for': `fixed=a + sliding=a + drip=a + slots=a expired pause=500,
+    count fixed=a 0, count sliding=a 0, count drip=a 0, count slots=a 0`,
+  ...Object.fromEntries(
+    ['charge: all', 'charge: all_or_nothing', 'stop-when-over', 'cache'].map((setting) => [
+      `a short limit that counts expired calls keeps none from long limits or bills, with ${setting}`,
+      `with ${setting}, tokens=a@9, tokens=a + recent=a + hourly=a + billed=a expired pause=500 x5,
+        count hourly=a 5, count billed=a 5, usage allowed=5, tokens=a rejected`,
+    ]),
+  ),
   'expired calls count toward a short limit with keep_periods':
     'brief=a expired x3, count brief=a 3',
   'expired calls are billed beyond a short limit':
@@ -46,8 +61,12 @@ testScenarios(LIMITS, {
 
 test('observers do not see a dropped limit as a descriptor without a rule', () => {
   const seen: unknown[] = [];
-  runScenario(LIMITS, 'fixed=a expired, hourly=a expired, tokens=a', {
-    decisionObserver: { onDecision: ({ checks }) => seen.push(checks[0]?.rule?.path) },
-  });
-  expect(seen).toEqual(['hourly', 'tokens']);
+  runScenario(
+    LIMITS,
+    'fixed=a expired, hourly=a expired, recent=a expired pause=500 x3, tokens=a',
+    {
+      decisionObserver: { onDecision: ({ checks }) => seen.push(checks[0]?.rule?.path) },
+    },
+  );
+  expect(seen).toEqual(['hourly', 'recent', 'recent', 'tokens']);
 });
