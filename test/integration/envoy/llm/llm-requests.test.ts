@@ -265,13 +265,39 @@ describeWithEnvoy('requests through the LLM usage filter', (envoyPath) => {
     expect(await call.finish()).toMatchObject({ cost: 'estimated' });
   });
 
-  test("keeps the client's other stream options", async () => {
-    const call = await start('{"stream":true,"stream_options":{"include_obfuscation":false}}');
+  const OPTIONS = '"stream_options":{"include_usage":true}';
+  const NESTED = String.raw`"tools":[{"stream_options":null}], "input":"\"stream_options\":{},"`;
+
+  // Some parsers refuse a repeated key, some keep the first, and Go's ignores the case of a key.
+  test.each([
+    ['"stream":true,"stream_options":null', `"stream":true,${OPTIONS}`],
+    ['"stream_options":{},"stream":true', `"stream":true,${OPTIONS}`],
+    ['"stream":true, "stream_options" : {"include_usage":false} ', `"stream":true, ${OPTIONS}`],
+    ['"stream":true,"stream\\u005foptions":{"include\\u005fusage":0}', `"stream":true,${OPTIONS}`],
+    [`${OPTIONS},"stream":true,"stream_options":[{}]`, `"stream":true,${OPTIONS}`],
+    [`"stream":true,${OPTIONS},"Stream_Options":null`, `"stream":true,${OPTIONS}`],
+    [`"stream_options":null,${NESTED},"stream":true`, `${NESTED},"stream":true,${OPTIONS}`],
+    ['"stream":true,"":{"stream":false}', `"stream":true,"":{"stream":false},${OPTIONS}`],
+    [
+      '"stream_options":{"Include_Usage":false,"a":false,"b":{"include_usage":"}"}},"stream":true',
+      '"stream":true,"stream_options":{"a":false,"b":{"include_usage":"}"},"include_usage":true}',
+    ],
+  ])('sends one stream_options, with the other options, for {%s}', async (sent, received) => {
+    const call = await start(`{${sent}}`);
     await call.stream([]);
-    expect(JSON.parse(call.receivedBody).stream_options).toEqual({
-      include_obfuscation: false,
-      include_usage: true,
-    });
+    expect(call.receivedBody).toBe(`{${received}}`);
+  });
+
+  test.each([
+    { members: '"stream_options":null', isDelivered: false },
+    { members: `${OPTIONS},"stream_options":{}`, isDelivered: false },
+    { members: `"stream_options":{},${OPTIONS}`, isDelivered: true },
+  ])('charges the usage of $members, and delivers it: $isDelivered', async (sample) => {
+    const call = await start(`{"stream":true,${sample.members}}`);
+    const usage = toData(USAGE_EVENT);
+    expect(call.receivedBody).toBe(`{"stream":true,${OPTIONS}}`);
+    expect(await call.stream([usage + DONE])).toBe(sample.isDelivered ? usage + DONE : DONE);
+    expect(await call.finish()).toMatchObject(REPORTED);
   });
 
   test.each([
