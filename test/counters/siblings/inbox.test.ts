@@ -73,6 +73,23 @@ test.each([
   expect([inbox.receive(sealSection(fields)), store.keyCount]).toEqual([false, 0]);
 });
 
+test.each([
+  ['3 tokens ago', NOW - 300, 2],
+  ['in the future', NOW + 300, 5],
+  ['0, as by the previous release', 0, 5],
+])('of 5 hits of a token bucket that are dated %s, the undrained ones count', (_, start, count) => {
+  const { store, inbox, sealSection } = createInbox();
+  const window = {
+    ...WINDOW,
+    unit: Unit.SECOND,
+    lengthMs: 1000,
+    meter: { ...BUCKET, requests: 10 },
+  };
+  inbox.receive(sealSection({ window, start, changes: [['bob', 5]] }));
+  const name = { key: 'sbob', scope: 's', suffix: 'bob' };
+  expect(store.listTables().flatMap(([, table]) => table.get(name)?.count ?? [])).toEqual([count]);
+});
+
 test('accepts at most 2,000 messages in 2 s', { tags: 'slow' }, () => {
   const { clock, inbox } = createInbox();
   const receive = () => inbox.receive(seal('[]', inbox.key));

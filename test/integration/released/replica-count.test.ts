@@ -10,6 +10,7 @@ import { startService } from '../../support/service.ts';
 const LIMITS = `domain: shop
 descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 30 } }
+  - { key: bucket, rate_limit: { unit: day, requests_per_unit: 30, algorithm: token_bucket } }
 `;
 
 /**
@@ -31,7 +32,7 @@ async function awaitDiscovery(redisPort: number, processes: number): Promise<voi
 }
 
 describeWithReleased(PREVIOUS_RELEASE, 'replicas count each other', (main) => {
-  test('and only the previous release divides a limit during an outage', async () => {
+  test('and exchange their hits during an outage', async () => {
     await using redis = await startRedis();
     const options = { files: { 'shop.yaml': LIMITS }, redisPort: redis.port };
     const ADMIN_PORT = String(await freePort());
@@ -45,15 +46,27 @@ describeWithReleased(PREVIOUS_RELEASE, 'replicas count each other', (main) => {
     await previous.waitForMetric('weir_local_share_replicas', 3);
     await awaitDiscovery(redis.port, 4);
     await redis.stop();
-    expect(await replica.allowed('user=ann@20', 1)).toBe(1);
-    // Each worker gets a batch, and the previous release none.
-    await expect.poll(replica.metrics).toContain('batches_total{outcome="delivered"} 2\n');
+    const awaitDelivered = (batches: number) =>
+      expect.poll(replica.metrics).toContain(`batches_total{outcome="delivered"} ${batches}\n`);
+    for (const [round, key] of ['user', 'bucket'].entries()) {
+      expect(await replica.allowed(`${key}=ann@15`, 1)).toBe(1);
+      // Each worker and the previous release get a batch.
+      await awaitDelivered(3 * (round + 1));
+      for (const [service, hits] of [
+        [workers, 10],
+        [previous, 5],
+      ] as const) {
+        expect(await service.check('shop', { [key]: 'ann' }, hits)).toBe(200);
+        await expect
+          .poll(() => service.metricSum('weir_sibling_batches_total', 'delivered'))
+          .toBe(3 * (round + 1));
+      }
+    }
     expect(await replica.metrics()).toContain('batches_total{outcome="lost"} 0\n');
-    expect(await workers.check('shop', { user: 'ann' }, 10)).toBe(200);
-    await expect.poll(() => workers.metricSum('weir_sibling_batches_total', 'delivered')).toBe(2);
-    expect(await workers.check('shop', { user: 'ann' })).toBe(429);
-    expect(await replica.allowed('user=ann', 1)).toBe(0);
-    expect(await previous.check('shop', { user: 'ann' }, 10)).toBe(200);
-    expect(await previous.check('shop', { user: 'ann' })).toBe(429);
+    for (const key of ['user', 'bucket']) {
+      expect(await replica.allowed(`${key}=ann`, 1)).toBe(0);
+      expect(await workers.check('shop', { [key]: 'ann' })).toBe(429);
+      expect(await previous.check('shop', { [key]: 'ann' })).toBe(429);
+    }
   });
 });
