@@ -118,7 +118,7 @@ function predictEntry(
     key,
     value,
     isOptional,
-    action: isJwtClaim(settings) ? 'jwt_claim' : action,
+    action: nameExtension(settings) ?? action,
     header,
     range,
     choices: listChoices(settings.getText('text')),
@@ -133,7 +133,11 @@ function listChoices(expression: string): string[] | undefined {
   return values.every((value) => value !== undefined) ? values : undefined;
 }
 
-const isJwtClaim = ({ type }: Message): boolean => type.endsWith('.jwt_claim.v3.Descriptor');
+/** Names the extensions that need more than a key and a value from the request. */
+function nameExtension({ type }: Message): 'jwt_claim' | 'ai_routes' | undefined {
+  if (type.endsWith('.ai_routes.v3.AiRoutesDescriptor')) return 'ai_routes';
+  return type.endsWith('.jwt_claim.v3.Descriptor') ? 'jwt_claim' : undefined;
+}
 
 function findRange(
   action: string,
@@ -156,6 +160,7 @@ function findRange(
 function findKey(action: string, options: Message, settings: Message): string | undefined {
   const key = settings.getText('descriptor_key');
   if (SELF_NAMED_ACTIONS.has(action)) return action;
+  if (nameExtension(settings) === 'ai_routes') return settings.getText('target_key') || 'ai_target';
   if (CONSTANT_ACTIONS.has(action)) return key || CONSTANT_ACTIONS.get(action);
   if (
     KEYED_ACTIONS.has(action) ||

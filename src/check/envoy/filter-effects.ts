@@ -1,4 +1,4 @@
-/** What an action reads from a request, and what Envoy's other filters add to the request or remove from it. */
+/** What Envoy's other filters add to a request or remove from it. */
 import {
   type Condition,
   findContradiction,
@@ -7,11 +7,13 @@ import {
 } from './conditions.ts';
 import { Message, type Value } from './message.ts';
 
-/** A request header or a namespace of dynamic metadata, as messages name it. */
+/** A request header, or a namespace of dynamic metadata or one of its keys, as messages name it. */
 export type Input = `the header ${string}` | `the metadata ${string}`;
 
 export interface Effects {
   readonly adds: readonly Input[];
+  /** The metadata that the filter takes from the response, which only a call after the response can read. */
+  readonly addsFromResponse?: readonly Input[];
   readonly removes: readonly Input[];
   /** The headers that may have another value afterward, or none. Only a call after the response is compared with them. */
   readonly changes: readonly Input[];
@@ -36,46 +38,25 @@ const INERT_FILTER =
   /\b(?:router|cors|(?:local_)?rate_?limit|rbac|health_check|fault|buffer|compressor|csrf|grpc_(?:web|stats))\b/;
 /** A value that only copies something from the request may equal the value that it replaces. */
 const COPIED_VALUE = /^%(?!ENVIRONMENT|SECRET)[^%]+%$/;
+const RULE_OUTCOMES = [
+  'on_header_present',
+  'on_header_missing',
+  'on_present',
+  'on_missing',
+  'on_error',
+];
 
 export const toHeader = (name: string): Input => `the header ${name.toLowerCase()}`;
-/** jwt_authn shows which keys of its namespace it writes. For other filters, only the namespace is compared. */
 export const toMetadata = (namespace: string, key = ''): Input =>
-  `the metadata ${namespace === JWT_FILTER && key !== '' ? `${namespace}:${key}` : namespace}`;
+  `the metadata ${key === '' ? namespace : `${namespace}:${key}`}`;
+/** A filter whose configuration names the keys that it writes adds both the namespace and each key. */
+const toNamespaceAndKeys = (namespace: string, keys: readonly string[]): Input[] => [
+  toMetadata(namespace),
+  ...keys.map((key) => toMetadata(namespace, key)),
+];
 
-const listMatches = (text: string, pattern: RegExp): string[] =>
+export const listMatches = (text: string, pattern: RegExp): string[] =>
   Array.from(text.matchAll(pattern), ([, name = '']) => name);
-
-/** Lists what the actions and the cost of an item need. */
-export function listInputs(item: Message): Input[] {
-  const inputs: Input[] = [];
-  let code = item.getChild('hits_addend')?.getText('format') ?? '';
-  for (const action of item.getList('actions')) {
-    const [options] = Object.values(action.fields);
-    if (!(options instanceof Message)) continue;
-    const settings = options.getChild('typed_config') ?? options;
-    const key = settings.getChild('metadata_key');
-    code += ` ${settings.getText('text')}`;
-    if (settings.has('header_name')) inputs.push(toHeader(settings.getText('header_name')));
-    if (key !== undefined && /^(?:DYNAMIC|0|)$/i.test(settings.getText('source')))
-      inputs.push(toMetadata(key.getText('key'), key.getList('path')[0]?.getText('key')));
-    for (const matcher of settings.getList('headers'))
-      inputs.push(toHeader(matcher.getText('name')));
-  }
-  return [...inputs, ...listCodeInputs(code)];
-}
-
-/** Lists what CEL or a format string reads. */
-export function listCodeInputs(code: string): Input[] {
-  return [
-    ...listMatches(code, /(?:%REQ\(|request\.headers\[["'])(:?[\w-]+)[)"']/g).map(toHeader),
-    ...listMatches(code, /\brequest\.(?:url_)?(path|host)\b/g).map((name) =>
-      toHeader(name === 'path' ? ':path' : ':authority'),
-    ),
-    ...listMatches(code, /(?:%DYNAMIC_METADATA\(|\bmetadata\.filter_metadata\[["'])([\w.-]+)/g).map(
-      (name) => toMetadata(name),
-    ),
-  ];
-}
 
 /** Returns the texts at a path of fields, through any lists. */
 export function select(value: Value, ...path: readonly string[]): string[] {
@@ -185,10 +166,7 @@ const readJwt: Reader = (config) => {
     ...select(providers, 'forward_payload_header'),
   ].map(toHeader);
   return {
-    adds: [
-      ...headers,
-      ...keys.flatMap((key) => [toMetadata(JWT_FILTER), toMetadata(JWT_FILTER, key)]),
-    ],
+    adds: [...headers, ...keys.flatMap((key) => toNamespaceAndKeys(JWT_FILTER, [key]))],
     removes: removesToken ? [toHeader('authorization')] : [],
     verified: headers,
     narrow: narrowJwt(config, headers),
@@ -219,6 +197,18 @@ const readLua: Reader = (config) => {
   };
 };
 
+/** Lists what the rules of header_to_metadata or json_to_metadata write. `filter` is the default namespace. */
+function listRuleOutputs(rules: readonly Message[], filter: string): Input[] {
+  return rules
+    .flatMap((rule) => RULE_OUTCOMES.flatMap((outcome) => rule.getList(outcome)))
+    .flatMap((pair) =>
+      toNamespaceAndKeys(
+        pair.getText('metadata_namespace') || `envoy.filters.http.${filter}`,
+        select(pair, 'key'),
+      ),
+    );
+}
+
 /** The keys are the packages of the filters' configuration types. */
 const READERS: Readonly<Record<string, Reader>> = {
   jwt_authn: readJwt,
@@ -241,21 +231,23 @@ const READERS: Readonly<Record<string, Reader>> = {
     ]),
   header_to_metadata: (config) => {
     const rules = config.getList('request_rules');
-    const namespaces = [...rules, ...config.getList('response_rules')]
-      .flatMap((rule) => [
-        ...rule.getList('on_header_present'),
-        ...rule.getList('on_header_missing'),
-      ])
-      .map((pair) => pair.getText('metadata_namespace') || 'envoy.filters.http.header_to_metadata');
     const removed = rules.filter((rule) => rule.isTrue('remove'));
     return {
-      adds: namespaces.map((name) => toMetadata(name)),
+      adds: listRuleOutputs(rules, 'header_to_metadata'),
+      addsFromResponse: listRuleOutputs(config.getList('response_rules'), 'header_to_metadata'),
       removes: select(removed, 'header').map(toHeader),
     };
   },
+  json_to_metadata: (config) => {
+    const list = (field: string): Input[] =>
+      listRuleOutputs(config.getChild(field)?.getList('rules') ?? [], 'json_to_metadata');
+    return { adds: list('request_rules'), addsFromResponse: list('response_rules') };
+  },
   set_metadata: (config) => ({
-    adds: select([config, config.get('metadata')], 'metadata_namespace').map((name) =>
-      toMetadata(name),
+    adds: [config, ...config.getList('metadata')].flatMap((own) =>
+      select(own, 'metadata_namespace').flatMap((namespace) =>
+        toNamespaceAndKeys(namespace, Object.keys(own.getChild('value')?.fields ?? {})),
+      ),
     ),
   }),
   api_key_auth: (config) => {
@@ -275,25 +267,30 @@ const READERS: Readonly<Record<string, Reader>> = {
 /** Many routes share a filter. */
 const knownEffects = new WeakMap<Message, Effects>();
 
+const NO_EFFECTS: Effects = { adds: [], removes: [], changes: [], isOpaque: false };
+const getType = (filter: Message): string =>
+  filter.getChild('typed_config')?.type || filter.getText('name');
+
+/** Returns what the filter does wherever it runs, before any route changes that. */
+export function readOwnEffects(filter: Message): Effects {
+  return knownEffects.getOrInsertComputed(filter, () => {
+    const config = filter.getChild('typed_config');
+    const name = /\.(\w+)\.v3\./.exec(getType(filter))?.[1] ?? '';
+    const read = config && Object.hasOwn(READERS, name) ? READERS[name] : undefined;
+    return { ...NO_EFFECTS, isOpaque: !read, ...read?.(config as Message) };
+  });
+}
+
 /** `override` is the route's own configuration of the filter, which the check does not interpret. */
 export function readEffects(
   filter: Message,
   override: Message | undefined,
   conditions: readonly Condition[],
 ): Effects {
-  const config = filter.getChild('typed_config');
-  const type = config?.type || filter.getText('name');
-  const name = /\.(\w+)\.v3\./.exec(type)?.[1] ?? '';
-  const none = { adds: [], removes: [], changes: [], isOpaque: false };
-  if (INERT_FILTER.test(type) || (filter.isTrue('disabled') && !override)) return none;
-  const read = config && Object.hasOwn(READERS, name) ? READERS[name] : undefined;
-  const effects = knownEffects.get(filter) ?? {
-    ...none,
-    isOpaque: !read,
-    ...read?.(config as Message),
-  };
-  knownEffects.set(filter, effects);
+  if (INERT_FILTER.test(getType(filter)) || (filter.isTrue('disabled') && !override))
+    return NO_EFFECTS;
+  const effects = readOwnEffects(filter);
   if (override === undefined) return { ...effects, ...effects.narrow?.(conditions) };
-  if (override.isTrue('disabled')) return { ...none, isOpaque: true, isOff: true };
-  return { ...none, adds: effects.adds, verified: effects.verified, isOpaque: true };
+  if (override.isTrue('disabled')) return { ...NO_EFFECTS, isOpaque: true, isOff: true };
+  return { ...NO_EFFECTS, adds: effects.adds, verified: effects.verified, isOpaque: true };
 }

@@ -1,5 +1,6 @@
 /** Filter chains, and the checks of a rate limit filter that don't depend on routes. */
 import { DUMP_ADVICE, type Findings } from './findings.ts';
+import { readEnum } from './known-fields.ts';
 import { Message } from './message.ts';
 
 export interface Clusters {
@@ -38,6 +39,10 @@ export interface RateLimitFilter {
   readonly isDisabled: boolean;
   /** A matcher can skip the filter. */
   readonly isConditional: boolean;
+  /** `request_quota_mode: CHECK`: calls before the response charge nothing. */
+  readonly onlyChecks: boolean;
+  /** `stream_done_quota_mode: CONSUME`: calls after the response are reported costs. */
+  readonly consumes: boolean;
   /** The cluster or address that the filter calls. */
   readonly service: string;
 }
@@ -65,8 +70,16 @@ export function readFilter(filter: Message): RateLimitFilter | null {
   const service =
     grpc?.getChild('envoy_grpc')?.getText('cluster_name') ??
     grpc?.getChild('google_grpc')?.getText('target_uri');
-  const isDisabled = filter.isTrue('disabled');
-  return { message: filter, name, config, isDisabled, isConditional, service: service ?? '' };
+  return {
+    message: filter,
+    name,
+    config,
+    isDisabled: filter.isTrue('disabled'),
+    isConditional,
+    onlyChecks: readEnum(config, 'request_quota_mode') === 'CHECK',
+    consumes: readEnum(config, 'stream_done_quota_mode') === 'CONSUME',
+    service: service ?? '',
+  };
 }
 
 export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Findings): void {
@@ -91,6 +104,7 @@ export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Fin
       filter.message,
       'the requests for which this matcher skips the filter are not limited',
     );
+  checkResponseConsumer(filter, findings);
   const type = config.getText('request_type');
   if (type === 'internal' || type === 'external')
     findings.add(
@@ -111,6 +125,23 @@ export function checkFilter(filter: RateLimitFilter, chain: Chain, findings: Fin
       `${field} is ${percent}% unless a runtime setting overrides it, so the other requests are not limited. To limit all requests, remove ${field}`,
     );
   }
+}
+
+function checkResponseConsumer({ config, onlyChecks }: RateLimitFilter, findings: Findings): void {
+  const consumer = config.getChild('response_consumer');
+  if (consumer === undefined) return;
+  if (onlyChecks)
+    findings.add(
+      'assumed',
+      consumer,
+      'the response_consumer can allow a request that Weir rejects, and Weir still counts a rejection. If it chooses between candidates, give their limits quota_mode: true',
+    );
+  else
+    findings.add(
+      'invalid',
+      consumer,
+      'Envoy rejects a response_consumer in a filter that charges before the response. Set request_quota_mode: CHECK',
+    );
 }
 
 function checkClusters(filter: RateLimitFilter, chain: Chain, findings: Findings): void {

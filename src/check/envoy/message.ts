@@ -73,6 +73,13 @@ export class Message {
     return this.get(name) !== null;
   }
 
+  /** Returns the names of the fields that are neither the type nor one of `known`, as written. */
+  listOtherFields(known: readonly string[]): string[] {
+    return Object.keys(this.fields).filter(
+      (name) => name !== '@type' && !known.some((own) => name === own || name === toCamelCase(own)),
+    );
+  }
+
   /** Returns '' unless the field is a scalar. */
   getText(name: string): string {
     const value = this.get(name);

@@ -2,9 +2,9 @@
 import type { Message } from './message.ts';
 
 const RATE_LIMIT =
-  /\brate_?limits\b|(?<!local_)\brate_?limit\.v\d|envoy\.(?:filters\.\w+\.)?rate_?limit\b(?!:)/i;
+  /\brate_?limits\b|(?<!local_)\brate_?limit\.v\d|envoy\.(?:filters\.\w+\.)?rate_?limit\b(?!:)|(?:request|stream_?done)_?quota_?mode|rate_?limits_?override_?option/i;
 
-/** Whether the text names the filter or its lists. A header such as x-ratelimit-limit or metadata in a log does not count. */
+/** Whether the text names the filter, its lists or its modes. A header such as x-ratelimit-limit or metadata in a log does not count. */
 export const mentionsRateLimiting = (text: string): boolean => RATE_LIMIT.test(text);
 
 /** Scripts and log formats are left out, because they only read what the filter wrote. */

@@ -1,8 +1,8 @@
 /** The steps that can change a request on its way through Envoy: early mutations, filters, and last the router. */
 import { type Effects, readEffects, readRouterEffects } from './filter-effects.ts';
 import type { Chain } from './filters.ts';
-import { Message } from './message.ts';
-import type { Route } from './routes.ts';
+import type { Message } from './message.ts';
+import { listOverrides, type Route } from './routes.ts';
 import type { SentDescriptor } from './sent-descriptors.ts';
 
 export interface Step extends Effects {
@@ -15,9 +15,7 @@ export function listSteps(route: Route, { manager, filters }: Chain): Step[] {
   const early = manager?.getList('early_header_mutation_extensions') ?? [];
   const steps = [...early, ...filters].map((filter) => {
     const name = filter.getText('name');
-    const override = route.overrides
-      .map(({ fields }) => fields[name])
-      .find((value) => value instanceof Message);
+    const [override] = listOverrides(route, name);
     return { ...readEffects(filter, override, route.conditions), filter, name };
   });
   return [...steps, { ...readRouterEffects(route.route, route.levels), name: 'router' }];

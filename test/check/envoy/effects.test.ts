@@ -1,9 +1,9 @@
 /** What an action sends and reads, and what the filters and the router do to a request. */
 import { expect, test } from 'vitest';
 import { formatEntries, predictEntries } from '../../../src/check/envoy/actions.ts';
-import { listInputs } from '../../../src/check/envoy/filter-effects.ts';
 import type { Chain } from '../../../src/check/envoy/filters.ts';
 import { Findings } from '../../../src/check/envoy/findings.ts';
+import { findKeyedNamespaces, listReads } from '../../../src/check/envoy/item-inputs.ts';
 import { listSteps, type Step } from '../../../src/check/envoy/request-steps.ts';
 import { listRoutes, type Route } from '../../../src/check/envoy/routes.ts';
 import { header, item, toMessage, typed } from './support.ts';
@@ -46,7 +46,7 @@ test.each<[object, string]>([
   const [message, findings] = [toMessage(item(action)), new Findings()];
   const entries = predictEntries(message, { cluster: 'app', conditions: [] }, findings);
   const codes = findings.list(() => false).map(({ code }) => code);
-  const inputs = shorten(listInputs(message));
+  const inputs = shorten(listReads(message, findKeyedNamespaces([])).map(({ input }) => input));
   const parts = [entries && formatEntries(entries), ...codes, inputs && `reads ${inputs}`];
   expect(parts.filter(Boolean).join(', ')).toBe(text);
 });
@@ -57,9 +57,18 @@ function describeFirstStep(filters: object[], fields: object): string {
   const [route] = listRoutes(toMessage({}), host);
   const chain = { filters: filters.map(toMessage) } as Partial<Chain> as Chain;
   const [step] = listSteps(route as Route, chain) as [Step];
-  const { adds, removes, changes, verified, isOpaque, isOff, isConditional } = step;
+  const {
+    adds,
+    addsFromResponse: reports = [],
+    removes,
+    changes,
+    verified,
+    isOpaque,
+    isOff,
+    isConditional,
+  } = step;
   return [
-    ...Object.entries({ adds, removes, changes }).map(
+    ...Object.entries({ adds, reports, removes, changes }).map(
       ([verb, own]) => own[0] && `${verb} ${shorten(own)}`,
     ),
     verified && `verifies ${shorten(verified) || 'nothing'}`,
@@ -124,7 +133,7 @@ test.each<[string, object, string, object?]>([
   ['an appended value', mutate({ append: append('b') }), 'adds a'],
   ['a default value', mutate({ append: append('b', IF_ABSENT) }), 'isOpaque'],
   ['a new value', mutate({ remove: 'a' }, { append: append('b') }), 'adds a removes a changes a'],
-  ['a response rule', http('header_to_metadata', 'A', { response_rules: [MISSING] }), 'adds a'],
+  ['a response rule', http('header_to_metadata', 'A', { response_rules: [MISSING] }), 'reports a'],
   ['the old set_metadata', http('set_metadata', 'A', { metadata_namespace: 'a' }), 'adds a'],
   ['a script that replaces', lua("headers():replace( 'a', 1)"), 'adds a changes a isOpaque'],
   ['a script that reads first', lua("headers():add('ab', h:get( 'ab'))"), 'isOpaque'],

@@ -243,7 +243,7 @@ test.each<[string, object[], ...string[]]>([
   ['a list beside route', [insert(), mergeRoute(LIST)], ...NOT_SENT],
   ['appended lists', [insert(), ALL, onHost('b:80')], '^counted-twice'],
   ['two spellings', [insert(), ALL, limitHost(undefined, { rateLimits: [USER] })], 'sent twice'],
-  ['a field that Istio drops', [insert(), dropped('a'), dropped('b')], '^counted-twice'],
+  ['a field that Istio drops', [insert(), dropped('a'), dropped('b')], 'field', '^counted-twice'],
   ['a replaced typed list', [insert(), ...TYPED_LISTS], "^never-sent: 'tenant"],
   ['a replaced copy', [insert(), ALL, replaceList('b:80')]],
   ['a host that drops the list', [insert(), ALL, replaceList('b:80', { rate_limits: [] })]],

@@ -40,6 +40,8 @@ test.each<[string, object]>([
 const UNKNOWN = '^unverified: cannot verify how this patch .*egctl';
 const BY_CLAIM = route(HOST, [item(CLAIM)]);
 const BESIDE = '/virtual_hosts/0/routes/0/rate_limits';
+const FIRST = '/default_filter_chain/filters/0/typed_config/http_filters/0/typed_config';
+const OWN = `/virtual_hosts/0/typed_per_filter_config/${support.FILTER}`;
 const calling = (name: string): object => insert(undefined, 0, buildFilter(callCluster(name)));
 const OVERRIDE = route(
   '/typed_per_filter_config/a~1b~0',
@@ -58,6 +60,9 @@ test.each<[string, object[], ...string[]]>([
   ['an unknown cluster', [calling('a'), LIST], '^unverified: cannot verify the cluster'],
   ['a removal', [insert(), LIST, route(HOST, [USER], { op: 'remove' })], UNKNOWN],
   ['a changed filter', [insert(), LIST, add('Listener', '/filters/0/rate_limits', [])], UNKNOWN],
+  ['a changed mode', [insert(), LIST, add('Listener', `${FIRST}/requestQuotaMode`, 2)], UNKNOWN],
+  ['an unknown per-route field', [insert(), LIST, route(`${OWN}/domian`, 'a')], "field 'domian'"],
+  ['a per-route field', [insert(), LIST, route(`${OWN}/domain`, 'shop')]],
   ['a whole listener', [insert(), LIST, add('Listener', '', { rate_limits: [] })], UNKNOWN],
   ['other patches', [insert(), LIST, {}, route('/virtual_hosts/0', null)]],
 ])('the findings on %s', (_, patches, ...texts) => {
