@@ -10,6 +10,8 @@ import {
   type SentinelFixture,
   startSentinelFixture,
 } from '../../../support/redis/sentinel-fixture.ts';
+import { requireLoopback } from '../../../support/runner/loopback.ts';
+import { addDeadAddresses } from '../../../support/servers/dead-address.ts';
 import { DistantLink } from '../../../support/servers/distant-link.ts';
 import { delayLookups } from '../../../support/servers/slow-lookups.ts';
 import { startStore } from '../cluster/fixture.ts';
@@ -59,6 +61,21 @@ describe.each(['SINGLE', 'SENTINEL', 'CLUSTER'])('REDIS_TYPE=%s', (type) => {
     const slow = await startReplica(type, formatUrl(type, 'localhost', 'hanging.invalid'));
     await expect.poll(slow.metrics).toContain('weir_store_healthy{store="redis"} 1');
     expect(await slow.check('user', type)).toBe(429);
+  });
+
+  test('counts in Redis if the first addresses of its host name drop all packets', async () => {
+    // A Sentinel has half the connect timeout of a server.
+    const dead = type === 'SENTINEL' ? ['127.0.0.2'] : ['127.0.0.2', '127.0.0.6'];
+    for (const address of dead) await requireLoopback(address);
+    const direct = await startReplica(type, formatUrl(type, '127.0.0.1'));
+    expect(await direct.check('user', `dead-${type}`, 5)).toBe(200);
+    const server =
+      { SINGLE: sentinels.primary(), SENTINEL: sentinels.sentinels[0] }[type] ?? cluster;
+    await addDeadAddresses(dead, server.port);
+    const prefix = type === 'SENTINEL' ? `${SENTINEL_PRIMARY},` : '';
+    const named = await startReplica(type, `${prefix}partly-dead.invalid:${server.port}`);
+    await expect.poll(named.metrics).toContain('weir_store_healthy{store="redis"} 1');
+    expect(await named.check('user', `dead-${type}`)).toBe(429);
   });
 });
 
