@@ -3,7 +3,7 @@
  * have their notice only in a comment: @bufbuild/protobuf has no license file, and Google's BSD notice is a header in
  * one module.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 /** Captures the root of the innermost package that contains a file. */
@@ -12,6 +12,8 @@ const LICENSE_FILE = /^(?:licen[cs]e|copying|notice)(?![^]*\.(?:[cm]?[jt]s|map)$
 /** Matches a block comment, or consecutive line comments, at the start of a line. */
 const COMMENT = /^[ \t]*\/\*[^]*?\*\/|(?:^[ \t]*\/\/.*\r?\n)+/gm;
 const LEGAL_TEXT = /copyright|@license/i;
+/** Matches from a README's heading "License" to its end. */
+const README_LICENSE = /^(?:#+ *)?licen[cs]e\s*$[^]*/im;
 /** Weir's own LICENSE file has the full text of this license. */
 const OWN_LICENSE = 'Apache-2.0';
 const SEPARATOR = `\n\n${'='.repeat(80)}\n`;
@@ -45,10 +47,14 @@ function formatPackage(root, files) {
   const { name, version, license = 'not declared' } = manifest;
   const texts = new Set([...readLicenseFiles(root, files), ...files.flatMap(readLegalComments)]);
   if (texts.size === 0 && license !== OWN_LICENSE) {
-    throw new Error(
-      `cannot bundle ${name} ${version} (license: ${license}): it has no license file or copyright comment. ` +
-        'Use a version that has one, or mark the package as external in scripts/build.mjs.',
-    );
+    const text = readReadmeLicense(root);
+    if (text === null) {
+      throw new Error(
+        `cannot bundle ${name} ${version} (license: ${license}): it has no license file or copyright notice. ` +
+          'Use a version that has one, or mark the package as external in scripts/build.mjs.',
+      );
+    }
+    texts.add(text);
   }
   return [`${name} ${version}\nLicense: ${license}`, ...texts].join('\n\n');
 }
@@ -66,6 +72,13 @@ function readLicenseFiles(root, files) {
       .filter((entry) => entry.isFile() && LICENSE_FILE.test(entry.name))
       .map(({ name }) => readFileSync(join(directory, name), 'utf8').trim()),
   );
+}
+
+/** Returns null unless the README has a license section with a copyright notice, as that of data-uri-to-buffer does. */
+function readReadmeLicense(root) {
+  const path = join(root, 'README.md');
+  const [text = ''] = (existsSync(path) && README_LICENSE.exec(readFileSync(path, 'utf8'))) || [];
+  return LEGAL_TEXT.test(text) ? text.trim() : null;
 }
 
 function readLegalComments(file) {

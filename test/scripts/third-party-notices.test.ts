@@ -58,9 +58,21 @@ test('includes license files, vendored licenses and each distinct copyright comm
   ]);
 });
 
+test('takes the license from the README if a package has it nowhere else', () => {
+  const root = createDirectory({
+    'node_modules/a/package.json': formatManifest('a'),
+    'node_modules/a/README.md': '# Usage\n\nCall it.\n\nLicense\n---\n\nCopyright Ann\n',
+    'node_modules/a/index.js': '',
+  });
+  expect(formatNotices([join(root, 'node_modules/a/index.js')])).toContain(
+    'a 1.0.0\nLicense: MIT\n\nLicense\n---\n\nCopyright Ann\n',
+  );
+});
+
 test('fails if a bundled package has no license text', () => {
   const root = createDirectory({
     'node_modules/bare/package.json': formatManifest('bare'),
+    'node_modules/bare/README.md': '## License\n\nMIT\n',
     'node_modules/bare/index.js': '',
   });
   expect(() => formatNotices([join(root, 'node_modules/bare/index.js')])).toThrow(

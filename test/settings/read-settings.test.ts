@@ -255,7 +255,7 @@ describe('notes', () => {
     ['FORCE_START_WITHOUT_INITIAL_CONFIG', 'true', 'Weir always starts'],
     ['MEMCACHE_HOST_PORT', 'a:1', 'Memcached'],
     ['GRPC_LISTENER', 'grpc-js', 'Istio clusters'],
-    ['REDIS_GCP_IAM_AUTH', 'true', 'REDIS_GCP_IAM_AUTH is not a setting: it has no effect'],
+    ['REDIS_AZURE_ENTRA_AUTH', 'true', 'REDIS_AZURE_ENTRA_AUTH is not a setting: it has no effect'],
   ])('%s=%s: %s', (name, value, text) => {
     expect(readSettings({ [name]: value }).notes).toContainEqual(expect.stringContaining(text));
     expect(readProblems({ [name]: value })).toEqual([]);
@@ -333,6 +333,19 @@ describe('settings of newer envoyproxy/ratelimit versions', () => {
     expect(read(none).health.pings?.failuresMax).toBe(1);
   });
 
+  it('configure Memorystore IAM authentication', () => {
+    const env = { REDIS_URL: 'rediss://r:1', REDIS_GCP_IAM_AUTH: 'true', LIMITS_DIRECTORY: '/l' };
+    expect([read(env).redis?.iam, readSettings(env).notes]).toEqual(['gcp', []]);
+    for (const other of ['REDIS_AUTH', 'REDIS_AUTH_FILE', 'REDIS_AWS_IAM_AUTH']) {
+      expect(readProblems({ ...env, [other]: 'true' })).toEqual([
+        `REDIS_GCP_IAM_AUTH and ${other} are mutually exclusive`,
+      ]);
+    }
+    expect(readSettings({ ...env, REDIS_URL: 'redis://r:1' }).notes).toEqual([
+      'REDIS_GCP_IAM_AUTH sends a Google access token unencrypted: set REDIS_TLS=true',
+    ]);
+  });
+
   it('configure ElastiCache IAM authentication', () => {
     const env = {
       REDIS_URL: 'rediss://r:1',
@@ -350,7 +363,7 @@ describe('settings of newer envoyproxy/ratelimit versions', () => {
       profile: 'default',
       files: ['/home/weir/.aws/credentials', '/home/weir/.aws/config'],
     });
-    expect(iam?.keys?.secretAccessKey.reveal()).toBe('hidden');
+    expect(iam !== 'gcp' && iam?.keys?.secretAccessKey.reveal()).toBe('hidden');
     expect(JSON.stringify(read(env))).not.toContain('hidden');
     expect(readProblems({ ...env, REDIS_AUTH: 'x', REDIS_AWS_IAM_USER_ID: '' })).toEqual([
       'REDIS_AWS_IAM_AUTH and REDIS_AUTH are mutually exclusive',

@@ -1,4 +1,4 @@
-/** The environment variables of envoyproxy/ratelimit (commit 0060f4cc) and their defaults, or '' for none. */
+/** The environment variables of envoyproxy/ratelimit (commit f69b44c) and their defaults, or '' for none. */
 export const REFERENCE_VARIABLES: Readonly<Record<string, string>> = {
   HOST: '0.0.0.0',
   DEBUG_HOST: '0.0.0.0',
@@ -105,6 +105,7 @@ export const REFERENCE_VARIABLES: Readonly<Record<string, string>> = {
   REDIS_AWS_IAM_USER_ID: '',
   REDIS_AWS_IAM_SERVERLESS: 'false',
   REDIS_AWS_IAM_REGION: '',
+  REDIS_GCP_IAM_AUTH: 'false',
   REDIS_POOL_ON_EMPTY_BEHAVIOR: 'WAIT',
   REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: 'false',
   REDIS_STARTUP_INITIAL_INTERVAL: '1s',
@@ -133,6 +134,7 @@ export const REFERENCE_VARIABLES: Readonly<Record<string, string>> = {
   REDIS_PERSECOND_AWS_IAM_USER_ID: '',
   REDIS_PERSECOND_AWS_IAM_SERVERLESS: 'false',
   REDIS_PERSECOND_AWS_IAM_REGION: '',
+  REDIS_PERSECOND_GCP_IAM_AUTH: 'false',
   REDIS_PERSECOND_POOL_ON_EMPTY_BEHAVIOR: 'WAIT',
   MEMCACHE_HOST_PORT: '',
   MEMCACHE_MAX_IDLE_CONNS: '2',

@@ -46,7 +46,10 @@ function logReady(logger: Logger, { address, outageMs = 0, isRepeated }: RedisEv
 
 /** Replaces the main Redis settings in `advice` with their REDIS_PERSECOND_* equivalents. */
 export function toPerSecondAdvice(advice: string): string {
-  return advice.replace(/\bREDIS_(URL|TYPE|AUTH|AUTH_FILE|SENTINEL_AUTH)\b/g, 'REDIS_PERSECOND_$1');
+  return advice.replace(
+    /\bREDIS_(URL|TYPE|AUTH|AUTH_FILE|SENTINEL_AUTH|GCP_IAM_AUTH)\b/g,
+    'REDIS_PERSECOND_$1',
+  );
 }
 
 function buildRepeatFields({

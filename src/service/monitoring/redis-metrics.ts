@@ -24,7 +24,7 @@ const ZERO_FILLED_ERRORS = REDIS_ERROR_ROWS.flatMap(({ name }) =>
  * The maximum number of zero-valued error series per Redis deployment, enough for five nodes. A metric is capped at
  * 1,000 series, so this leaves room for errors that did occur.
  */
-const ZERO_FILLED_MAX = 440;
+const ZERO_FILLED_MAX = 460;
 
 export function registerRedisMetrics(
   telemetry: Telemetry,

@@ -36,6 +36,8 @@ const WRONG_SETTINGS: ReadonlySet<string> = new Set([
   'protected_mode',
   'auth_file',
   'aws_credentials',
+  'gcp_credentials',
+  'gcp_login',
   'tls',
   'no_database',
   'unknown_command',
@@ -61,8 +63,12 @@ const CLUSTER_KEYS_TRIED_MAX = 4096;
 /** The source of a refusal that concerns the connection to Redis, and no particular primary or key. */
 const CONNECTION = '';
 const DESCRIPTOR_KEY = 'weir:ready';
-const NO_CREDENTIALS =
+const NO_AWS_CREDENTIALS =
   'This replica has no AWS credentials for Redis (aws_credentials). The log names the failed lookup.';
+const NO_GOOGLE_CREDENTIALS =
+  'This replica has no Google credentials for Redis (gcp_credentials). The log names the failed lookup.';
+/** These error classes concern the replica, and no particular server. */
+const MISSING_CREDENTIALS: ReadonlySet<string> = new Set(['aws_credentials', 'gcp_credentials']);
 
 export interface RefusalOptions {
   readonly redis: RedisSettings;
@@ -79,11 +85,14 @@ export class StartupRefusal {
   readonly #done = new AbortController();
   /** The current refusals by source: CONNECTION, a cluster node's address, or the number of a test key. */
   readonly #reasons = new Map<string, string>();
+  /** The refusal while IAM authentication has no credentials. */
+  readonly #noCredentials: string;
   #hasWritten = false;
   #hasReachedPrimary = false;
 
   constructor(options: RefusalOptions) {
     this.#options = options;
+    this.#noCredentials = options.redis.iam === 'gcp' ? NO_GOOGLE_CREDENTIALS : NO_AWS_CREDENTIALS;
   }
 
   /** An outage does not end a refusal, so that it cannot let the rollout continue. */
@@ -94,7 +103,7 @@ export class StartupRefusal {
   /** Resolves after the first write, whatever its result. Further writes follow until the settings have worked. */
   async start(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
     if (this.#options.redis.iam !== null)
-      this.#setReason(CONNECTION, this.reason ?? NO_CREDENTIALS);
+      this.#setReason(CONNECTION, this.reason ?? this.#noCredentials);
     const startMs = monotonicNow();
     for (let attempt = 0; attempt < FIRST_WRITES_MAX; attempt++) {
       const classes = await this.#write(backend, rules);
@@ -111,7 +120,7 @@ export class StartupRefusal {
 
   observe({ row, text, address }: Pick<RedisEvent, 'row' | 'text' | 'address'>): void {
     const source =
-      this.#options.redis.target.kind === 'cluster' && row?.name !== 'aws_credentials'
+      this.#options.redis.target.kind === 'cluster' && !MISSING_CREDENTIALS.has(row?.name ?? '')
         ? address
         : CONNECTION;
     if (row !== undefined && this.#isWrongSetting(row))
@@ -120,7 +129,7 @@ export class StartupRefusal {
 
   async #retry(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<void> {
     const { signal } = this.#done;
-    const lacksCredentials = (): boolean => this.#reasons.get(CONNECTION) === NO_CREDENTIALS;
+    const lacksCredentials = (): boolean => this.#reasons.get(CONNECTION) === this.#noCredentials;
     while (!signal.aborted && (!this.#hasWritten || this.reason !== null)) {
       const hasNewCredentials = lacksCredentials() && (await this.#lookUp(backend));
       // The pause also gives Redis time to refuse the new credentials.
@@ -177,7 +186,7 @@ export class StartupRefusal {
 
   /** Omits the error's text, which can quote the password, because the health checks need no authentication. */
   #describe({ name, advice }: RedisErrorRow, text: string): string {
-    if (name === 'aws_credentials') return NO_CREDENTIALS;
+    if (MISSING_CREDENTIALS.has(name)) return this.#noCredentials;
     const { isPerSecond, counters } = this.#options;
     const fix = isPerSecond ? toPerSecondAdvice(advice) : advice;
     const detail = name === 'noperm' ? ` ${describePermission(text, counters.keyPrefix)}` : '';

@@ -29,6 +29,7 @@ const SETTINGS_REQUIRING_PER_SECOND = [
   'REDIS_PERSECOND_IO_TIMEOUT',
   'REDIS_PERSECOND_TCP_KEEPALIVE',
   'REDIS_PERSECOND_AWS_IAM_AUTH',
+  'REDIS_PERSECOND_GCP_IAM_AUTH',
 ] as const;
 
 /** Envoy's default timeout for the entire rate limit call. */
@@ -90,7 +91,9 @@ function buildInstanceSettings(
     ...(auth === '' ? {} : withUrlUsername(parseRedisAuth(auth), endpoint.username)),
     /** A file with credentials, which is read for each new connection. It takes precedence over `password`. */
     authFile: authFile || null,
-    iam: buildIamSettings(context, prefix, usesTls),
+    iam:
+      buildGoogleIamSettings(context, prefix, usesTls) ??
+      buildIamSettings(context, prefix, usesTls),
     target: withSentinelAuth(context, prefix, endpoint.target),
     /** The address belongs to a proxy in front of several Redis servers. */
     isProxy: values[`${prefix}_TYPE`] === 'PROXY',
@@ -239,6 +242,23 @@ function noteUnusedTls({ values, isSet, notes }: SettingsContext): void {
   if (values.REDIS_TLS_SKIP_HOSTNAME_VERIFICATION) {
     notes.push('REDIS_TLS_SKIP_HOSTNAME_VERIFICATION has no effect while REDIS_TLS is false');
   }
+}
+
+/** Returns 'gcp' if Memorystore IAM authentication is enabled. Google's library itself finds the credentials. */
+function buildGoogleIamSettings(
+  { values, problems, notes }: SettingsContext,
+  prefix: RedisPrefix,
+  usesTls: boolean,
+): 'gcp' | null {
+  const name = `${prefix}_GCP_IAM_AUTH` as const;
+  if (!values[name]) return null;
+  for (const other of ['AUTH', 'AUTH_FILE', 'AWS_IAM_AUTH'] as const) {
+    if (values[`${prefix}_${other}`])
+      problems.push(`${name} and ${prefix}_${other} are mutually exclusive`);
+  }
+  if (!usesTls)
+    notes.push(`${name} sends a Google access token unencrypted: set ${prefix}_TLS=true`);
+  return 'gcp';
 }
 
 /**

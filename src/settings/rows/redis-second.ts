@@ -28,6 +28,7 @@ const SUFFIXES = [
   'AWS_IAM_USER_ID',
   'AWS_IAM_SERVERLESS',
   'AWS_IAM_REGION',
+  'GCP_IAM_AUTH',
 ] as const;
 type Suffix = (typeof SUFFIXES)[number];
 type MainRow = (typeof REDIS_ROWS)[number];

@@ -131,4 +131,7 @@ export const REDIS_ROWS = defineRows({ group: 'Redis', origin: 'reference' }, [
   text('REDIS_AWS_IAM_REGION', '', {
     doc: 'AWS region. Default: the region in `AWS_REGION`, `AWS_DEFAULT_REGION` or the AWS config file.',
   }),
+  bool('REDIS_GCP_IAM_AUTH', 'false', {
+    doc: 'Authenticates to [Google Cloud Memorystore](../guides/redis.md#memorystore-with-iam) with Application Default Credentials.',
+  }),
 ]);

@@ -16,6 +16,7 @@ import { startOwnRedis } from '../../support/admin-replica.ts';
 import { startRedisNode } from '../../support/redis/redis-node.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { DistantLink } from '../../support/servers/distant-link.ts';
+import { GOOGLE_TOKEN, useGoogleMock } from '../../support/servers/google-mock.ts';
 
 const WITH_PASSWORD = { args: ['--requirepass', 'secret'], password: 'secret' };
 /** Redis cannot verify an IAM token, so this user accepts any password. */
@@ -63,6 +64,13 @@ describe.each([
     await using server = await startRedis(WITH_PASSWORD);
     const directory = createLimitsDirectory({ auth: 'secret\n' });
     await expectCounted(server.port, { AUTH_FILE: join(directory, 'auth') });
+  });
+
+  test('_GCP_IAM_AUTH logs in with a Google token', async () => {
+    await useGoogleMock();
+    const args = ['--requirepass', GOOGLE_TOKEN];
+    await using server = await startRedis({ args, password: GOOGLE_TOKEN });
+    await expectCounted(server.port, { GCP_IAM_AUTH: 'true' });
   });
 
   test('_SOCKET_TYPE=unix accepts a relative path', async () => {

@@ -12,13 +12,13 @@ const DELAY_MAX_MS = 6 * HOUR_MS;
 /** The delay after a failed renewal. New credentials can take minutes to arrive, and there are hours to spare. */
 const RETRY_DELAY_MS = HOUR_MS / 4;
 
-/** Renews an IAM login periodically until the connection ends. */
+/** Renews an ElastiCache IAM login periodically until the connection ends. */
 export function renewLogin(
   redis: Redis,
   login: RedisLogin,
   onFailed: (error: Error) => void,
 ): void {
-  if (login.iam === undefined) return;
+  if (login.iam === undefined || login.iam === 'gcp') return;
   let timer: NodeJS.Timeout | null = null;
   const schedule = (delayMs: DurationMs): void => {
     timer = setTimeout(() => void renew(), delayMs).unref();
