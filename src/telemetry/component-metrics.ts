@@ -24,6 +24,9 @@ export const COMPONENT_METRICS = [
   counter('ratelimit_<pool>_cx_connect_error', [], {
     help: 'Attempts to connect to Redis that failed.',
   }),
+  histogram('ratelimit_<pool>_cx_connect_time', [], {
+    help: 'Milliseconds until a new connection was ready, including DNS, TLS and the login.',
+  }),
   gauge('ratelimit_<pool>_cmd_inflight', [], {
     help: 'Script calls in flight.',
   }),

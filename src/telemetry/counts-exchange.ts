@@ -36,7 +36,7 @@ export interface CountsReport {
   readonly jsonTimes: readonly number[];
   /** gRPC latencies by method, in the same form as `jsonTimes`. */
   readonly times: readonly (readonly [method: RpcMethodName, added: readonly number[]])[];
-  readonly commandTimes: readonly (readonly [pool: string, added: readonly number[]])[];
+  readonly poolTimes: readonly (readonly [name: string, added: readonly number[]])[];
   readonly components: readonly ComponentReport[];
   /**
    * The tallies (hit and rejection totals) of the limits that changed. Only filled in reports from a worker to the
@@ -73,7 +73,7 @@ const NO_SERVICE_WIDE_COUNTS: ServiceWideCounts = {
   notFound: [],
   service: [],
   times: [],
-  commandTimes: [],
+  poolTimes: [],
   components: [],
   responses: [],
   paymentsOverLimit: 0,
@@ -191,7 +191,7 @@ export class CountsReporter {
   }
 
   #takeServiceWide(): ServiceWideCounts {
-    const { responseTimes, commandTimes, jsonTimes, components } = this.#service;
+    const { responseTimes, poolTimes, jsonTimes, components } = this.#service;
     const methods = Object.entries(responseTimes) as [RpcMethodName, DurationHistogram][];
     const notFound = Array.from(this.#registry.notFound(), ([domain, count]) => {
       const [added = 0] = this.#takeDeltas(`domain ${domain}`, [count]);
@@ -211,9 +211,9 @@ export class CountsReporter {
         method,
         this.#takeDeltas(`call ${method}`, histogram.snapshot()),
       ]),
-      commandTimes: Array.from(commandTimes, ([pool, histogram]) => [
-        pool,
-        this.#takeDeltas(`pool ${pool}`, histogram.snapshot()),
+      poolTimes: Array.from(poolTimes, ([name, histogram]) => [
+        name,
+        this.#takeDeltas(`pool ${name}`, histogram.snapshot()),
       ]),
       components: components.list().map((stat) => {
         const [added = 0] = this.#takeDeltas(`component ${stat.name}`, [stat.value]);
@@ -263,7 +263,7 @@ export class CountsReceiver {
   }
 
   add(report: CountsReport): void {
-    const { paths, added, notFound, service, times, commandTimes, components } = report;
+    const { paths, added, notFound, service, times, poolTimes, components } = report;
     const { named } = this.#registry;
     if (report.removed.length > 0 || named !== this.#namedStats) this.#statsCache = [];
     this.#namedStats = named;
@@ -300,7 +300,7 @@ export class CountsReceiver {
     this.#service.paymentsOverLimit += report.paymentsOverLimit;
     this.#service.exemptCalls += report.exemptCalls;
     jsonTimes.add(report.jsonTimes);
-    for (const [pool, counts] of commandTimes) this.#service.getCommandTimes(pool).add(counts);
+    for (const [name, counts] of poolTimes) this.#service.getPoolTimes(name).add(counts);
     for (const { name, kind, value, added: delta } of components) {
       this.#service.components.add({ name, kind, value: delta });
       if (kind === 'gauge') this.#gauges.set(name, value);

@@ -53,10 +53,6 @@ export function formatCallNames(method: string): {
   return { total: `${name}.total_requests`, times: `${name}.response_time` };
 }
 
-export function formatCommandTimeName(pool: string): string {
-  return `ratelimit.${pool}.cmd_time`;
-}
-
 export function listServiceStats(service: ServiceCounts): ComponentStat[] {
   const counters = [
     ...SERVICE_FIELDS.map((field) => [SERVICE_STATS[field], service[field]] as const),
@@ -75,9 +71,7 @@ export function listHistograms(service: ServiceCounts): (readonly [string, Durat
     ...Object.entries(service.responseTimes).map(
       ([method, times]) => [formatCallNames(method).times, times] as const,
     ),
-    ...[...service.commandTimes].map(
-      ([pool, times]) => [formatCommandTimeName(pool), times] as const,
-    ),
+    ...service.poolTimes,
   ];
 }
 

@@ -38,8 +38,8 @@ export class ServiceCounts {
   /** `/json` latency, which the metrics of envoyproxy/ratelimit exclude. */
   readonly jsonTimes = new DurationHistogram();
   readonly responseTimes: Readonly<Record<RpcMethodName, DurationHistogram>>;
-  /** Redis call latency, by connection pool. */
-  readonly commandTimes = new Map<string, DurationHistogram>();
+  /** The timers of the Redis connection pools, by stat name. */
+  readonly poolTimes = new Map<string, DurationHistogram>();
   readonly components = new ComponentStats();
   readonly #withMillisecondBuckets: boolean;
 
@@ -52,11 +52,11 @@ export class ServiceCounts {
     };
   }
 
-  getCommandTimes(pool: string): DurationHistogram {
-    const known = this.commandTimes.get(pool);
+  getPoolTimes(name: string): DurationHistogram {
+    const known = this.poolTimes.get(name);
     if (known !== undefined) return known;
     const histogram = new DurationHistogram(this.#withMillisecondBuckets);
-    this.commandTimes.set(pool, histogram);
+    this.poolTimes.set(name, histogram);
     return histogram;
   }
 }

@@ -152,7 +152,8 @@ function registerPoolStats(telemetry: Telemetry, name: string, pool: PoolCounts)
   for (const [stat, read] of Object.entries(gauges)) {
     telemetry.registerComponentStat(`ratelimit.${name}.${stat}`, 'gauge', read);
   }
-  pool.observeLatency = telemetry.createCommandTimer(name);
+  pool.observeLatency = telemetry.createPoolTimer(name, 'cmd_time');
+  pool.observeConnectTime = telemetry.createPoolTimer(name, 'cx_connect_time');
 }
 
 /** Returns one sample per node. Nodes beyond NODES_MAX are merged with `combine`. */

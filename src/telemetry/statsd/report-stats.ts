@@ -3,7 +3,6 @@ import { type CountsReport, removeIndexes } from '../counts-exchange.ts';
 import { getMillisecondBuckets } from '../duration-histogram.ts';
 import {
   formatCallNames,
-  formatCommandTimeName,
   formatNotFoundName,
   formatRuleStatName,
   getServiceStatName,
@@ -59,15 +58,13 @@ function* convertComponents({ components }: CountsReport): Iterable<Stat> {
   }
 }
 
-function* convertCalls({ times, commandTimes }: CountsReport): Iterable<Stat> {
+function* convertCalls({ times, poolTimes }: CountsReport): Iterable<Stat> {
   const timers = [
     ...times.map(([method, snapshot]) => {
       const { times: name, total } = formatCallNames(method);
       return createTimer(name, total, snapshot);
     }),
-    ...commandTimes.map(([pool, snapshot]) =>
-      createTimer(formatCommandTimeName(pool), null, snapshot),
-    ),
+    ...poolTimes.map(([name, snapshot]) => createTimer(name, null, snapshot)),
   ];
   const calls = timers.reduce((sum, item) => sum + item.calls, 0);
   const linesPerCall = Math.min(1, DURATION_LINES_MAX / calls);

@@ -79,11 +79,14 @@ describe('statsd', () => {
     let [total, active] = [3, 0];
     telemetry.registerComponentStat('ratelimit.redis_pool.cx_total', 'counter', () => total);
     telemetry.registerComponentStat('ratelimit.redis_pool.cx_active', 'gauge', () => active);
-    telemetry.createCommandTimer('redis_pool')(2.5);
+    telemetry.createPoolTimer('redis_pool', 'cmd_time')(2.5);
+    telemetry.createPoolTimer('redis_pool', 'cx_connect_time')(7.5);
+    expect(telemetry.totals).toMatchObject({ storeCalls: 1, storeMs: 2.5 });
     expect(lines()).toEqual([
       'ratelimit.redis_pool.cx_total:3|c',
       'ratelimit.redis_pool.cx_active:0|g',
       'ratelimit.redis_pool.cmd_time:2|ms',
+      'ratelimit.redis_pool.cx_connect_time:7|ms',
     ]);
     active = 2;
     expect(lines()).toEqual(['ratelimit.redis_pool.cx_active:2|g']);

@@ -23,4 +23,5 @@ export class PoolCounts {
   /** When Redis last rejected a whole charge call. A successful call resets it to -Infinity. */
   callRejectedAt: MonotonicMs = -Infinity;
   observeLatency: (durationMs: DurationMs) => void = () => {};
+  observeConnectTime: (durationMs: DurationMs) => void = () => {};
 }

@@ -79,6 +79,14 @@ describe.each(['SINGLE', 'SENTINEL', 'CLUSTER'])('REDIS_TYPE=%s', (type) => {
   });
 });
 
+test('cx_connect_time has the milliseconds of each connect', async () => {
+  await using link = await DistantLink.start(sentinels.primary().port, 100);
+  const { metrics } = await startReplica('SINGLE', `127.0.0.1:${link.port}`);
+  await expect.poll(metrics).toContain('ratelimit_redis_pool_cx_connect_time_count 1\n');
+  const [, sumMs] = /^ratelimit_redis_pool_cx_connect_time_sum (.+)/m.exec(await metrics()) ?? [];
+  expect(Number(sumMs)).toBeGreaterThan(90);
+});
+
 test('reports a lookup as the cause, and closes without waiting for it', async () => {
   delayLookups(0);
   const address = { host: 'hanging.invalid', port: 6379 };
