@@ -2,7 +2,7 @@
 
 import { NO_LIMIT_OPTIONS } from '../core/rules/limits-file.ts';
 import type { WallMs } from '../core/time.ts';
-import { Check } from '../core/verdict/check.ts';
+import { Check, isExhausted } from '../core/verdict/check.ts';
 import { buildDynamicMetadata } from '../core/verdict/dynamic-metadata.ts';
 import type { DegradedReason } from '../core/verdict/failure-mode.ts';
 import {
@@ -138,7 +138,7 @@ function takesPrecedence(check: Check, current: Check): boolean {
   if ((check.rule.options.isHidden === true) !== isCurrentHidden) return isCurrentHidden;
   // Prefer an enforced limit to one in shadow mode.
   if (check.rule.shadowMode !== current.rule.shadowMode) return current.rule.shadowMode;
-  if (check.remaining === 0 && current.remaining === 0) return check.resetMs > current.resetMs;
+  if (isExhausted(check) && isExhausted(current)) return check.resetMs > current.resetMs;
   return computeRemainingFraction(check) < computeRemainingFraction(current);
 }
 
@@ -152,27 +152,29 @@ function computeRemainingFraction({ remaining, limit }: Check): number {
  * copies, so `checks` keep the stores' readings.
  */
 function extendResetTimes(decision: Decision, options: RespondOptions): void {
-  if (!decision.statuses.some(isExhausted) || mustMatchReference(decision, options)) return;
+  if (!decision.statuses.some(isExhaustedLimit) || mustMatchReference(decision, options)) return;
   const resetMs = computeRetryDelayMs(decision, options.isGlobalQuotaMode);
   const statuses = [...decision.statuses];
   for (const [index, status] of statuses.entries()) {
-    if (isExhausted(status) && status.resetMs < resetMs) {
+    if (isExhaustedLimit(status) && status.resetMs < resetMs) {
       statuses[index] = Object.assign(new Check(), status, { resetMs });
     }
   }
   decision.statuses = statuses;
 }
 
-function isExhausted({ remaining, rule }: Check): boolean {
-  return remaining === 0 && rule !== null;
+function isExhaustedLimit(check: Check): boolean {
+  return check.rule !== null && isExhausted(check);
 }
 
 /** Whether the request uses only features of envoyproxy/ratelimit, whose response Weir must then match. */
 function mustMatchReference(
-  { isAllOrNothing, checks }: Decision,
+  { isAllOrNothing, isReadOnly, checks, statuses }: Decision,
   options: RespondOptions,
 ): boolean {
   if (options.addsRetryAfter === true || options.headers?.policy === true) return false;
+  // A CHECK is never all-or-nothing, even if a descriptor has several limits.
+  if (isReadOnly && checks.length > statuses.length) return false;
   return !isAllOrNothing && !checks.some(usesWeirOnlyOptions);
 }
 

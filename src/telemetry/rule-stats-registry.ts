@@ -339,6 +339,7 @@ function createTally(limit: string): RuleTally {
     lockouts: 0,
     peakUtilization: 0,
     previousPeakUtilization: 0,
+    hasHadCheckCall: false,
     overflowedAt: null,
     lastGeneration: 0,
   };

@@ -21,6 +21,7 @@ export class ServiceCounts {
   missedDeadlines = 0;
   /** Requests rejected with OVER_LIMIT because they were too large to read. */
   tooLarge = 0;
+  unknownFields = 0;
   readonly storeFailures: Record<StoreFailureCode, number> = {
     breaker: 0,
     unavailable: 0,

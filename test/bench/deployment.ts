@@ -46,8 +46,15 @@ interface Run extends Disposable {
 }
 
 /** Rows with the same key can share a deployment. */
-export function formatSetup({ servers, load, descriptors, hasSmallHeap, limits }: LoadRow): string {
-  return [servers, load.kind, descriptors, hasSmallHeap, limits].join();
+export function formatSetup({
+  servers,
+  load,
+  descriptors,
+  hasSmallHeap,
+  limits,
+  mode,
+}: LoadRow): string {
+  return [servers, load.kind, descriptors, hasSmallHeap, limits, mode].join();
 }
 
 export class Deployment {
@@ -176,7 +183,7 @@ export class Deployment {
   }
 
   async #startService(program: Program, row: LoadRow): Promise<void> {
-    const { load, servers, hasSmallHeap, limits } = row;
+    const { load, servers, hasSmallHeap, limits, mode } = row;
     const addresses = this.#redis.map(({ address }) => address).join();
     const env = {
       ...(servers > 1 && { REDIS_TYPE: 'CLUSTER', REDIS_URL: addresses }),
@@ -189,9 +196,9 @@ export class Deployment {
     this.#service = this.#resources.use(service);
     const redisPids = this.#redis.map(({ pid }) => pid);
     this.#target = { host: LOOPBACK, port: service.ports.grpc, pid: service.child.pid, redisPids };
-    // Only the default limits all store plain counts that last.
+    // Only the default limits all store plain counts that last, and a CHECK stores none.
     this.#readCount =
-      limits === undefined
+      limits === undefined && mode !== 'CHECK'
         ? () => this.#sumCounters()
         : () => service.metricSum('weir_answers_total', 'answer="ok"', 'degraded="false"');
   }

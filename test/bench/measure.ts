@@ -93,7 +93,9 @@ class Runner {
     try {
       let deployment = this.#deployments.get(key);
       if (deployment === undefined) {
-        deployment = await Deployment.start(program, row, requests);
+        // A CHECK would create no counters to read.
+        const filling = this.#getRequests({ ...row, mode: undefined });
+        deployment = await Deployment.start(program, row, filling);
         this.#deployments.set(key, deployment);
         if (load.kind === 'rate') await deployment.warmUp(requests, 2 * roundMs);
       }
@@ -131,15 +133,17 @@ class Runner {
     this.#deployments.delete(key);
   }
 
-  #getRequests({ descriptors, limits, tracing }: LoadRow): Requests {
+  #getRequests({ descriptors, limits, mode, tracing }: LoadRow): Requests {
     const { values } = this.#session;
     const isForCustomers = limits === 'customer_guide';
-    const key = [descriptors, isForCustomers].join();
+    const key = [descriptors, isForCustomers, mode].join();
     let requests = this.#requests.get(key);
     if (requests === undefined) {
       const json = isForCustomers
         ? buildCustomerRequests(values)
-        : buildRequests(descriptors, values);
+        : buildRequests(descriptors, values).map((own) =>
+            mode ? { ...own, quotaMode: mode } : own,
+          );
       requests = { json, messages: json.map(requestBytes) };
       this.#requests.set(key, requests);
     }

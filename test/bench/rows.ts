@@ -35,6 +35,8 @@ export interface LoadRow {
   readonly tracing: Tracing;
   /** Defaults to separate fixed windows. */
   readonly limits?: LimitKind;
+  /** The call mode of every request. */
+  readonly mode?: 'CHECK' | 'CONSUME' | undefined;
   /** Several Redis servers form a cluster. */
   readonly servers: number;
   /** Gives Node.js the heap of a 512 MiB container. */
@@ -104,6 +106,16 @@ export const LOAD_ROWS: readonly LoadRow[] = [
   defineRow('all-or-nothing', 'Fixed windows, charged together', SATURATION, {
     columns: WEIR_COLUMNS,
     limits: 'all_or_nothing',
+    turnsWith: 'saturation',
+  }),
+  defineRow('check', 'Saturation, CHECK', SATURATION, {
+    columns: ['weir'],
+    mode: 'CHECK',
+    turnsWith: 'saturation',
+  }),
+  defineRow('consume', 'Saturation, CONSUME', SATURATION, {
+    columns: ['weir'],
+    mode: 'CONSUME',
     turnsWith: 'saturation',
   }),
   defineRow('customer-guide', 'The 2 limits of the customer guide', SATURATION, {

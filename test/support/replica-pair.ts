@@ -3,10 +3,11 @@ import { type AdminReplicaOptions, startAdminReplica, startOwnRedis } from './ad
 
 /**
  * Builds the body of `/json`. `a=b,c=d` is a descriptor, and ` + ` joins descriptors. `@5` is a cost of 5, `@-5` a refund,
- * and `~50/HOUR` a request-supplied limit.
+ * and `~50/HOUR` a request-supplied limit. The text may start with a call mode, as in `CHECK a=b@5`.
  */
 export function formatRequest(domain: string, text: string): string {
-  const descriptors = text.split(' + ').map((part) => {
+  const [, quotaMode, rest = ''] = /^(?:(CHECK\w*|CONSUME) )?(.*)/s.exec(text) ?? [];
+  const descriptors = rest.split(' + ').map((part) => {
     const [, entries = '', sign, hits, requests, unit] =
       /^(.+?)(?:@(-?)(\d+))?(?:~(\d+)\/(\w+))?$/.exec(part) ?? [];
     return {
@@ -18,7 +19,7 @@ export function formatRequest(domain: string, text: string): string {
       ...(unit !== undefined && { limit: { requestsPerUnit: Number(requests), unit } }),
     };
   });
-  return JSON.stringify({ domain, descriptors });
+  return JSON.stringify({ domain, descriptors, quotaMode });
 }
 
 export async function startReplica(

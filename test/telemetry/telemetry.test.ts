@@ -13,6 +13,15 @@ describe('the metrics page', () => {
     expect(await createTestTelemetry().lines('ratelimit_')).toEqual([]);
   });
 
+  it('counts every unknown field, and logs each of the first 32 once', async () => {
+    const { telemetry, lines, logged } = createTestTelemetry();
+    for (let i = 0; i < 200; i += 1) telemetry.unknownField('RateLimitRequest', 5 + (i % 100));
+    expect(await lines('weir_request_unknown')).toEqual(['weir_request_unknown_fields_total 200']);
+    expect(logged).toHaveLength(32);
+    expect(logged[0]).toMatch(/unknown field.*RateLimitRequest.*field\W+5\b/);
+    expect(logged[31]).toMatch(/field\W+36\b/);
+  });
+
   it('counts calls, errors, loads and global shadow mode', async () => {
     const { telemetry, lines } = createTestTelemetry();
     for (let i = 0; i < 3; i += 1) telemetry.requestFinished('ShouldRateLimit', 1);

@@ -24,7 +24,7 @@ export class RequestCapture {
   readonly #oneIn: number;
   readonly #now: () => WallMs;
   /** Identical requests share a group, so a busy client or a shared limit takes little space. */
-  #groups = new Map<string, Required<SampledDecision>>();
+  #groups = new Map<string, Required<Omit<SampledDecision, 'callMode'>>>();
   #textLength = 0;
   #dropped = 0;
 

@@ -31,12 +31,15 @@ export type Step =
       readonly kind: 'request';
       readonly descriptors: readonly Descriptor[];
       readonly expected: Expected;
+      /** Sends the request in the call mode CHECK. */
+      readonly isCheck?: boolean;
     };
 
 /** The maximum number of requests that one step sends. Each takes a few microseconds. */
 export const STEP_REQUESTS_MAX = 100_000;
 
 const WAIT_SYNTAX = /^\d+[smhd]$/;
+const CHECK_RESULT_SYNTAX = /^(?:allowed|rejected(?: by .+)?)$/;
 const FIELD_EXAMPLES =
   "'plan NAME', '5000/hour', 'NAME=5000', 'billing day 15', 'blocked' or 'unblocked'";
 const RESULT_EXAMPLES =
@@ -71,12 +74,18 @@ export function parseStep(text: string, result: string): Step | Invalid {
     }));
     return { kind: 'request', descriptors: refunds, expected: { kind: 'any' } };
   }
-  const [, costs = '', expectation = result] =
-    /^costs (\d+(?: \+ \d+)*)(?:, (.+))?$/.exec(result) ?? [];
+  const [, verb, costs = '', expectation = result] =
+    /^(costs|checks) (\d+(?: \+ \d+)*)(?:, (.+))?$/.exec(result) ?? [];
   const hits = costs === '' ? [] : costs.split(' + ').map(Number);
   if (hits.length > 1 && hits.length !== requested.length) {
     const count = requested.length === 1 ? '1 descriptor' : `${requested.length} descriptors`;
-    return { problem: `costs ${costs} has ${hits.length} amounts, but the request has ${count}` };
+    return { problem: `${verb} ${costs} has ${hits.length} amounts, but the request has ${count}` };
+  }
+  const isCheck = verb === 'checks';
+  if (isCheck && !CHECK_RESULT_SYNTAX.test(expectation)) {
+    return {
+      problem: `invalid result '${result}': a check uses no quota, so use 'checks ${costs}, allowed' or 'checks ${costs}, rejected'`,
+    };
   }
   const expected =
     costs !== '' && expectation === result ? { kind: 'any' as const } : parseExpected(expectation);
@@ -85,7 +94,7 @@ export function parseStep(text: string, result: string): Step | Invalid {
     const hitsAddend = hits[index] ?? hits[0];
     return hitsAddend === undefined ? descriptor : { ...descriptor, hitsAddend };
   });
-  return { kind: 'request', descriptors: weighted, expected };
+  return { kind: 'request', descriptors: weighted, expected, ...(isCheck && { isCheck }) };
 }
 
 /** Parses a list of fields, such as `plan pro, monthly=25000, billing day 15`. */

@@ -46,7 +46,7 @@ export function recordRejected(stats: RuleStats, rule: Rule, hits: number, after
   if (rule.tally !== null) rule.tally.over += hits;
 }
 
-/** Records hits that `block_for` rejected. `count` is the counter's reading, which may be within the limit. */
+/** Records a rejection by `block_for` or of a CHECK. `count` is the counter's reading, which may be within the limit. */
 export function recordLockedOut(stats: RuleStats, rule: Rule, hits: number, count: number): void {
   recordUtilization(rule, count);
   recordOverLimit(stats, rule, hits);
@@ -77,9 +77,7 @@ function recordOverLimit(stats: RuleStats, rule: Rule, hits: number): void {
 }
 
 function tallyWithin({ tally }: Rule, hits: number): void {
-  if (tally === null) return;
-  tally.within += hits;
-  tally.allowedCharges += 1;
+  if (tally !== null) tally.within += hits;
 }
 
 /**

@@ -31,7 +31,7 @@ export class RuleTally {
   within = 0;
   over = 0;
   shadowed = 0;
-  /** Charges within the limit, whatever their cost. */
+  /** Charges within the limit, whatever their cost. A CONSUME is omitted, because its CHECK stands for the request. */
   allowedCharges = 0;
   /** Hits that were refunded, and concurrency slots that were released. */
   refunds = 0;
@@ -48,6 +48,8 @@ export class RuleTally {
   /** Peak utilization (count ÷ limit) of any counter in this minute and the previous one. */
   peakUtilization = 0;
   previousPeakUtilization = 0;
+  /** Whether this process has received a CHECK for the limit, whose callers therefore report their costs afterward. */
+  hasHadCheckCall = false;
   /** When a leased counter of this limit was last counted in the store, because it could not be leased. */
   overflowedAt: MonotonicMs | null = null;
   /** The sequence number of the last rule set that had this limit. RuleStatsRegistry uses it to drop old tallies. */

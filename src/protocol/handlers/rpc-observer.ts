@@ -1,4 +1,5 @@
 /** The events that the RPC handlers report. `src/telemetry` implements the observer. */
+import type { UnknownFieldObserver } from '../rls/decode-request.ts';
 
 /** The unary methods whose calls are counted. */
 export type RpcMethodName = 'ShouldRateLimit' | 'Check';
@@ -21,7 +22,7 @@ export const RESPONSE_KINDS = [
 ] as const;
 export type ResponseKind = (typeof RESPONSE_KINDS)[number];
 
-export interface RpcObserver {
+export interface RpcObserver extends UnknownFieldObserver {
   /**
    * Called once per gRPC or JSON response, or once for `times` identical responses. `isDegraded` means that a failure
    * mode decided at least one descriptor. A decision forced by an operator's override is not degraded.

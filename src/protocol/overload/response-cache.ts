@@ -5,8 +5,10 @@
  *
  * Each request hashes to one slot and replaces the entry in that slot. Long requests are not cached.
  */
+import { CallMode } from '../../core/rules/request.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import type { PreparedResponse } from '../http2/frame-sender.ts';
+import { REQUEST_QUOTA_MODE } from '../rls/decode-request.ts';
 import type { RepeatPolicy } from '../rpc-server.ts';
 
 const SLOTS = 1024;
@@ -98,8 +100,31 @@ export class ResponseCache {
   }
 }
 
-/** Hashes the length and the last 8 bytes. Requests for one rule usually differ in their last entry value. */
-function computeSlot(bytes: Uint8Array, start: number, end: number): number {
+/**
+ * Returns a copy of a CHECK, so that its response can still be cached once Redis has replied. The over-limit cache
+ * rejects other floods without Redis, but a CHECK never writes to that cache. Returns null for other requests.
+ */
+export function copyCheckRequest(request: Uint8Array): Uint8Array | null {
+  const { length } = request;
+  const isCheck = readTrailingMode(request, length) === CallMode.CHECK;
+  return isCheck && length <= REQUEST_BYTES_MAX ? new Uint8Array(request) : null;
+}
+
+/** Encoders write the call mode last. Other bytes can look like a mode, so no response may depend on the result. */
+function readTrailingMode(bytes: Uint8Array, end: number): number {
+  const mode = bytes[end - 1] as number;
+  return bytes[end - 2] === REQUEST_QUOTA_MODE && mode <= CallMode.CONSUME
+    ? mode
+    : CallMode.DEFAULT;
+}
+
+/**
+ * Hashes the length and the last 8 bytes before the call mode. Requests for one rule usually differ in their last entry
+ * value.
+ */
+function computeSlot(bytes: Uint8Array, start: number, requestEnd: number): number {
+  const end =
+    readTrailingMode(bytes, requestEnd) === CallMode.DEFAULT ? requestEnd : requestEnd - 2;
   let hash = end - start;
   for (let offset = end - 1; offset >= start && offset > end - 9; offset--) {
     hash = (Math.imul(hash, 31) + (bytes[offset] as number)) | 0;

@@ -228,7 +228,7 @@ function findPrepayableCharge({ charges, requestId, isForcedLocal }: ChargeGroup
   const { window, lockoutMs } = charge.limit;
   // Prepaid hits would make another replica lock out a client that is still within its limit.
   const isPrepayable = !charge.isRefund && charge.hits > 0 && !window.isMetered && lockoutMs === 0;
-  return isPrepayable ? charge : null;
+  return isPrepayable && charge.isInConsumeCall !== true ? charge : null;
 }
 
 /** Finds this replica's hot counters in bounded memory. */

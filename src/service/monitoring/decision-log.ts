@@ -18,11 +18,11 @@ export function createDecisionSampler(
 ): DecisionSampler {
   const hashValue = getValueHasher(settings);
   if (!logger.isEnabled('DEBUG')) return new DecisionSampler(null, 0, hashValue, rules);
-  const log: DecisionLog = ({ answer, domain, counters }, leftOut) => {
+  const log: DecisionLog = ({ answer, callMode, domain, counters }, leftOut) => {
     const descriptors = counters.map(formatCounter).join(' + ');
-    const suppressed = leftOut > 0 ? { leftOut } : {};
+    const details = { ...(callMode && { callMode }), ...(leftOut > 0 && { leftOut }) };
     // The logger suppresses repeated messages, and these lines all have the same one. `announce` is exempt.
-    logger.announce('rate limit decision', { answer, domain, descriptors, ...suppressed }, 'DEBUG');
+    logger.announce('rate limit decision', { answer, domain, descriptors, ...details }, 'DEBUG');
   };
   return new DecisionSampler(log, LOGGED_PER_SECOND, hashValue, rules);
 }

@@ -20,13 +20,16 @@ const DROPS_PER_HINT_MIN = 10;
 const PROBLEMS_MAX = 10;
 const HINT_INTERVAL_MS: DurationMs = 3_600_000;
 
+const FAULT = 'Several costs were not counted because they exceeded the remaining quota.';
 const HINT =
-  'Several costs were not counted because they exceeded the remaining quota. If clients report costs after the work ' +
-  'is done, as with LLM completion tokens, add the descriptor entry weir_cost=reported. Otherwise, set `costs: upfront`.';
+  `${FAULT} If clients report costs after the work is done, as with LLM completion tokens, add the descriptor entry ` +
+  'weir_cost=reported. Otherwise, set `costs: upfront`.';
+const HINT_AFTER_CHECK = `${FAULT} The limit gets CHECK calls, so set stream_done_quota_mode: CONSUME on Envoy's filter.`;
 
 interface Series {
   readonly labels: { readonly domain: string; readonly rule: string };
   value: number;
+  hasHadCheckCall: boolean;
   valueAtLastHint: number;
   nextHintAt: MonotonicMs;
 }
@@ -48,20 +51,27 @@ export function createDroppedCostMonitor(
     if (known !== undefined) return known;
     if (seriesByName.size >= SERIES_MAX && (domain !== OTHER || rule !== OTHER))
       return getOrCreateSeries(OTHER, OTHER);
-    const series = { labels: { domain, rule }, value: 0, valueAtLastHint: 0, nextHintAt: 0 };
+    const series = {
+      labels: { domain, rule },
+      value: 0,
+      hasHadCheckCall: false,
+      valueAtLastHint: 0,
+      nextHintAt: 0,
+    };
     seriesByName.set(name, series);
     const limitName = limit === undefined ? rule : formatLimitName(limit);
-    sources.push(watchDroppedCosts(domain, limitName, () => series.value));
+    sources.push(watchDroppedCosts(domain, limitName, series));
     return series;
   };
 
   return (domain, rule) => {
     const series = getOrCreateSeries(domain, rule.descriptorPath, rule);
     series.value += 1;
+    series.hasHadCheckCall = rule.tally?.hasHadCheckCall === true;
     const dropped = series.value - series.valueAtLastHint;
     if (dropped < DROPS_PER_HINT_MIN || now() < series.nextHintAt) return;
     series.valueAtLastHint = series.value;
     series.nextHintAt = now() + HINT_INTERVAL_MS;
-    logger.warn(HINT, { ...series.labels, dropped });
+    logger.warn(series.hasHadCheckCall ? HINT_AFTER_CHECK : HINT, { ...series.labels, dropped });
   };
 }

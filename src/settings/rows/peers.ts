@@ -39,7 +39,7 @@ export const PEERS_ROWS = defineRows({ group: 'Global quotas', origin: 'weir' },
   }),
   int('QUOTA_PROMOTE_RATE', '0', [0, 1_000_000], {
     unit: 'hits per second',
-    doc: 'If a counter gets more requests per second than this, a process [reserves hits in Redis](../guides/global-quotas.md#hot-counters-in-redis) and spends them in memory. 0 disables this.',
+    doc: 'If a counter gets more requests per second than this, a process [reserves hits in Redis](../guides/global-quotas.md#hot-counters-in-redis) and spends them in memory. A `CHECK` call takes unspent reserved hits for used. 0 disables this.',
   }),
   int('QUOTA_PROMOTED_MAX', '100', [1, 1000], {
     unit: 'counters',

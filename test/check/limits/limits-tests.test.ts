@@ -83,6 +83,27 @@ test.each([
   expect(new Ajv({ strict: false }).validate(schema, { domain: 'shop', tests })).toBe(true);
 });
 
+test('a check asks whether a cost fits, and uses no quota', () => {
+  const steps = [
+    'checks 2, allowed',
+    '1 allowed',
+    'checks 2, rejected by user',
+    'checks 1, allowed',
+    'checks 1, rejected',
+  ].map((result) => ({ 'user=ann': result }));
+  const schema = JSON.parse(readFileSync('config/limits-tests.schema.json', 'utf8')) as object;
+  expect(new Ajv({ strict: false }).validate(schema, { domain: 'shop', tests: { steps } })).toBe(
+    true,
+  );
+  const lines = steps.map((step) => `    - user=ann: ${step['user=ann']}\n`).join('');
+  expect(runCheck(`domain: shop\ntests:\n  steps:\n${lines}`)).toEqual([
+    ':8:7 user=ann: expected checks 1, rejected; got allowed',
+  ]);
+  expect(parseStep('user=ann', 'checks 1, 5 allowed')).toEqual({
+    problem: expect.stringContaining("use 'checks 1, allowed' or 'checks 1, rejected'"),
+  });
+});
+
 test('reports each syntax mistake in a test file', () => {
   const text = `domain: shop
 test: 1

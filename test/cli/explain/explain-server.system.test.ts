@@ -44,7 +44,7 @@ test.each(['1', '2'])(
       'limit: 3 per year',
       'counter: y4:shop,4:user=ann',
       'on store failure: local',
-      'costs: upfront, inferred because the rule has no recent zero-hit check',
+      'costs: upfront, inferred because the rule has no recent zero-hit check (only in calls without CHECK or CONSUME)',
       expect.stringMatching(new RegExp(`^count: ${count}${used}, the window ends in \\d+ \\w+$`)),
     ];
     expect(await explain(...from, 'user=ann')).toEqual({

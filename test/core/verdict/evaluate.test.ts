@@ -237,14 +237,10 @@ describe('buildLimitHeaders', () => {
     ['the first in a tie', ['hard', 'hard'], [3, 3], false, 0],
     ['one that is over', ['hard', 'hard!'], [0, 0], false, 1],
     ['the last that is over', ['hard!', 'hard', 'hard!'], [0, 0, 0], false, 2],
-    ['an ordinary limit instead of an exceeded quota', ['hard', 'quota!'], [0, 0], false, 0],
-    [
-      'the first in a tie with QUOTA_MODE, even if another is over',
-      ['hard', 'hard!'],
-      [0, 0],
-      true,
-      0,
-    ],
+    ['an exceeded quota instead of a limit that is used up', ['hard', 'quota!'], [0, 0], false, 1],
+    ['an exceeded limit instead of an exceeded quota', ['hard!', 'quota!'], [3, 0], false, 0],
+    ['the first that is over with QUOTA_MODE', ['hard', 'hard!', 'hard!'], [0, 0, 0], true, 1],
+    ['the least remaining of those that are over', ['hard!', 'hard!'], [2, 3], false, 0],
   ] as const)('reports %s', (_name, words, remaining, isGlobalQuotaMode, expected) => {
     const list = withRemaining([...words], [...remaining]);
     expect(selectReportedCheck(list, isGlobalQuotaMode)).toBe(list[expected]);

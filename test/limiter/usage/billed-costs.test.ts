@@ -70,11 +70,11 @@ test('ignores the marker of an earlier recipe once the rule declares its costs',
       .map(String)
       .find((line) => line.startsWith('costs:'));
   expect(await explainCosts()).toBe(
-    'costs: upfront, inferred because the rule has no recent zero-hit check',
+    'costs: upfront, inferred because the rule has no recent zero-hit check (only in calls without CHECK or CONSUME)',
   );
   await send('user=bob@0');
   const [, until = ''] =
-    /^costs: reported, inferred from a zero-hit check, until (.+)$/.exec(
+    /^costs: reported, inferred from a zero-hit check, until (\S+) \(only in calls without/.exec(
       (await explainCosts()) ?? '',
     ) ?? [];
   const hours = (Date.parse(until) - Date.now()) / 3_600_000;

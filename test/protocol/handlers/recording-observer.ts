@@ -9,6 +9,7 @@ export class RecordingObserver implements RpcObserver {
   serviceErrors = 0;
   storeErrors = 0;
   tooLarge = 0;
+  readonly unknownFields: string[] = [];
   started = 0;
   readonly finished: RpcMethodName[] = [];
   readonly durationsMs: number[] = [];
@@ -34,6 +35,10 @@ export class RecordingObserver implements RpcObserver {
 
   serviceError(): void {
     this.serviceErrors += 1;
+  }
+
+  unknownField(message: string, fieldNumber: number): void {
+    this.unknownFields.push(`${message} ${fieldNumber}`);
   }
 
   requestTooLarge(): void {

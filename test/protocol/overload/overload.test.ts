@@ -125,6 +125,8 @@ describe('during overload', () => {
 
   it.each([
     ['a refund', REFUND, false, 3],
+    ['the mode CONSUME', '\u0012\u0000\u0020\u0003', false, 3],
+    ['the mode CHECK', '\u0012\u0000\u0020\u0002', false, 0],
     ['a cost, with costs: reported', COST, true, 3],
     ['a cost, without costs: reported', COST, false, 0],
   ])('beyond the quota, serves this many of 3 calls with %s', (_, text, isReported, served) => {
@@ -142,6 +144,34 @@ describe('during overload', () => {
     expect(lines.filter((line) => line.includes('other"'))).toHaveLength(1);
     expect(countOutcomes(lines)).toEqual({ served: 51, shed: 2 });
     expect(countHits()).toBe(50);
+  });
+
+  it.each([
+    ['a CHECK', 'a\u0020\u0002', 5],
+    ['another request', 'a', 0],
+  ])(
+    'caches the rejection of %s that waited for the store for this many of 5 repeats',
+    (_, text, served) => {
+      const { peer } = createOverloadedPeer(1);
+      const fields = callFields('/test.Service/Hold');
+      peer.send(call(3, text, fields));
+      peer.held[0]?.replyWithPolicy?.(Buffer.from('no'), { ttlMs: 1000, onReused: () => {} });
+      expect(countOutcomes(peer.readFrames())).toEqual({ served: 1, shed: 0 });
+      peer.send(...[5, 7, 9, 11, 13].map((id) => call(id, text, fields)));
+      expect(countOutcomes(peer.readFrames())).toEqual({ served, shed: 5 - served });
+    },
+  );
+
+  it('caches CHECK calls that differ only in the value before their cost', () => {
+    const { peer, overload } = createOverloadedPeer(0);
+    const texts = ['1000', '2000'].map((value) => `${value}\u001a\u0002\u0008\u0004\u0020\u0002`);
+    for (const text of texts)
+      overload.shedder.applyRepeatPolicy(Buffer.from(text), Buffer.from('no'), {
+        ttlMs: 1000,
+        onReused: () => {},
+      });
+    peer.send(...texts.map((text, index) => call(3 + 2 * index, text, buildFields(''))));
+    expect(countOutcomes(peer.readFrames())).toEqual({ served: 2, shed: 0 });
   });
 
   it('serves fragmented requests from the cache, even without quota', () => {

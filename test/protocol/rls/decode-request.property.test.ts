@@ -7,7 +7,10 @@ import {
   type RateLimitRequest,
 } from '../../../src/core/rules/request.ts';
 import type { RateLimitDescriptor_RateLimitOverride } from '../../../src/gen/envoy/extensions/common/ratelimit/v3/ratelimit_pb.ts';
-import { RateLimitRequestSchema } from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
+import {
+  type QuotaMode,
+  RateLimitRequestSchema,
+} from '../../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import type { RateLimitUnit } from '../../../src/gen/envoy/type/v3/ratelimit_unit_pb.ts';
 import { decodeRateLimitRequest } from '../../../src/protocol/rls/decode-request.ts';
 import { MalformedMessageError } from '../../../src/protocol/rls/wire-reader.ts';
@@ -31,6 +34,7 @@ function decodeWithGeneratedCode(bytes: Uint8Array): RateLimitRequest {
   return {
     domain: message.domain,
     hitsAddend: message.hitsAddend,
+    mode: message.quotaMode,
     descriptors: message.descriptors.map(({ entries, limit, hitsAddend, isNegativeHits }) => ({
       entries: entries.map(({ key, value }) => ({ key, value })),
       limit: limit === undefined ? null : toLimitOverride(limit),
@@ -53,6 +57,7 @@ const message = fc
   .record({
     domain: text,
     hitsAddend: uint32,
+    quotaMode: fc.oneof(fc.nat({ max: 3 }), fc.integer()).map((number) => number as QuotaMode),
     descriptors: fc.array(
       fc.record({
         entries: fc.array(fc.record({ key: text, value: text }), { maxLength: 4 }),

@@ -8,7 +8,7 @@ import { decodeRateLimitRequest } from '../../../src/protocol/rls/decode-request
 import { GROUP_DEPTH_MAX, MalformedMessageError } from '../../../src/protocol/rls/wire-reader.ts';
 import { bytesField, concat, hex, numberField, tag, textField, varint } from './wire-bytes.ts';
 
-const EMPTY: RateLimitRequest = { domain: '', descriptors: [], hitsAddend: 0 };
+const EMPTY: RateLimitRequest = { domain: '', descriptors: [], hitsAddend: 0, mode: 0 };
 
 function request(overrides: Partial<RateLimitRequest>): RateLimitRequest {
   return { ...EMPTY, ...overrides };
@@ -26,6 +26,33 @@ const groups = (depth: number): Uint8Array =>
     ...Array.from({ length: depth }, () => tag(9, 4)),
   );
 
+describe('unknown fields', () => {
+  const listReported = (bytes: Uint8Array): string[] => {
+    const reported: string[] = [];
+    decodeRateLimitRequest(bytes, { unknownField: (...field) => reported.push(field.join(' ')) });
+    return reported;
+  };
+
+  it('are reported with their message and number', () => {
+    const entry = bytesField(1, concat(textField(1, 'k'), textField(3, 'x')));
+    const limit = bytesField(2, numberField(4, 1));
+    const bytes = concat(descriptor(entry, limit, numberField(5, 1)), numberField(300, 1));
+    expect(listReported(bytes)).toEqual([
+      'Entry 3',
+      'RateLimitOverride 4',
+      'RateLimitDescriptor 5',
+      'RateLimitRequest 300',
+    ]);
+    expect(listReported(hex('0a 01 61 18 05 20 02'))).toEqual([]);
+  });
+
+  it('are reported at most 16 times per request, and not for a malformed request', () => {
+    expect(listReported(hex('78 01 '.repeat(100).trim()))).toHaveLength(16);
+    expect(() => listReported(hex('78 01 0a 05'))).toThrow(MalformedMessageError);
+    expect(listReported(hex('0a 01 61'))).toEqual([]);
+  });
+});
+
 describe('valid requests', () => {
   it.each<[string, Uint8Array, Partial<RateLimitRequest>]>([
     ['no bytes at all', hex(''), {}],
@@ -42,6 +69,8 @@ describe('valid requests', () => {
     ['a varint padded to ten bytes', hex('18 85 80 80 80 80 80 80 80 80 00'), { hitsAddend: 5 }],
     ['a length padded to ten bytes', hex('0a 81 80 80 80 80 80 80 80 80 00 61'), { domain: 'a' }],
     ['a tag padded to five bytes', hex('8a 80 80 80 00 01 61'), { domain: 'a' }],
+    ['a call mode', hex('20 02'), { mode: 2 }],
+    ['a negative call mode', hex('20 ff ff ff ff ff ff ff ff ff 01'), { mode: -1 }],
     ['the last of two domains', hex('0a 01 61 0a 01 62'), { domain: 'b' }],
     ['the last of two hits', hex('18 05 18 00'), {}],
     [

@@ -90,6 +90,7 @@ export function decodeNaively(bytes: Uint8Array): RateLimitRequest | null {
       domain: readUtf8String(fields, 1),
       descriptors: readMessages(fields, 2).map(toDescriptor),
       hitsAddend: Number(BigInt.asUintN(32, readLastVarint(fields, 3) ?? 0n)),
+      mode: Number(BigInt.asIntN(32, readLastVarint(fields, 4) ?? 0n)),
     };
   } catch (error) {
     if (error instanceof MalformedError) return null;

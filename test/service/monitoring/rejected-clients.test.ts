@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { ClientSample, hashClient } from '../../../src/core/counting/client-sample.ts';
-import { recordCharge } from '../../../src/core/counting/record-hits.ts';
 import { RuleStats, RuleTally } from '../../../src/core/counting/rule-stats.ts';
 import { RecentIncrease } from '../../../src/core/recent-increase.ts';
 import { NO_LIMIT } from '../../../src/core/rules/limit.ts';
 import type { Rule } from '../../../src/core/rules/rule.ts';
 import { Check } from '../../../src/core/verdict/check.ts';
+import { evaluateCheck } from '../../../src/core/verdict/evaluate.ts';
 import { RejectedClients } from '../../../src/service/monitoring/rejected-clients.ts';
 import { createTestTelemetry } from '../../telemetry/test-telemetry.ts';
 
@@ -34,7 +34,10 @@ function createFixture() {
           );
       },
       allow(requests: number) {
-        for (let n = 0; n < requests; n++) recordCharge(new RuleStats(), rule, 0, 1000);
+        for (let n = 0; n < requests; n++)
+          evaluateCheck(
+            Object.assign(new Check(), { rule, limit, stats: new RuleStats(), after: 1000 }),
+          );
       },
     };
   };

@@ -2,6 +2,9 @@
 import type { CostDeclaration, Descriptor } from '../request.ts';
 import type { Rule } from '../rule.ts';
 
+/** A CHECK or CONSUME declares its costs, and leaves no marker. */
+const SCOPE = '(only in calls without CHECK or CONSUME)';
+
 export interface CostTreatment {
   /** Null if that is inferred, and only a running replica can tell. */
   readonly treatedAs: CostDeclaration | null;
@@ -21,8 +24,8 @@ export function explainCosts({ cost }: Descriptor, rule: Rule | undefined): Cost
 export function formatCostTreatment({ treatedAs, source, until }: CostTreatment): string {
   if (source === 'entry') return `costs: ${treatedAs}, declared by the weir_cost entry`;
   if (source === 'key') return `costs: ${treatedAs}, declared in the limits file`;
-  if (treatedAs === null) return 'costs: not declared, so inferred from zero-hit checks';
+  if (treatedAs === null) return `costs: not declared, so inferred from zero-hit checks ${SCOPE}`;
   return until === undefined
-    ? 'costs: upfront, inferred because the rule has no recent zero-hit check'
-    : `costs: reported, inferred from a zero-hit check, until ${until}`;
+    ? `costs: upfront, inferred because the rule has no recent zero-hit check ${SCOPE}`
+    : `costs: reported, inferred from a zero-hit check, until ${until} ${SCOPE}`;
 }
