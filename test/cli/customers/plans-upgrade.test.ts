@@ -121,7 +121,7 @@ test.each(['before', 'after'])(
     const moved = await startReplica(NEW_LIMITS, { redisPort });
     if (order === 'after') await nameLimits(moved);
 
-    expect(await readLimits(moved, [',meter=requests', '', ',model=a'])).toEqual(before);
+    expect(await readLimits(moved, [',meter=requests', '', ',meter=tokens'])).toEqual(before);
     expect(await moved.allowed('customer=c0,meter=requests + customer=c0', 150)).toBe(150);
     expect(await moved.counts('customer=c0')).toEqual([155]);
     if (order === 'before')

@@ -112,6 +112,7 @@ describeWithEnvoy('the SDKs of model providers', (envoyPath) => {
         ...recipe.sample.headers,
         'x-user-id': user,
         'x-customer': user,
+        'x-team': user,
         ...headers,
       },
       async fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
@@ -183,6 +184,7 @@ describeWithEnvoy('the SDKs of model providers', (envoyPath) => {
       const headers = {
         'x-user-id': 'refused',
         'x-customer': 'refused',
+        'x-team': 'refused',
         connection: 'upgrade',
         upgrade: 'websocket',
       };

@@ -50,7 +50,7 @@ function readProse(page: string): string {
 
 test('a test follows every instruction to copy, combine or move, and quotes it correctly', () => {
   const prose = PAGES.map(readProse).join(' ');
-  const notes = readProse('reference/recipe-notes');
+  const notes = readProse('reference/recipe-notes') + readProse('reference/llm-filter');
   const quotes = [
     ...ADAPTATIONS.flatMap(({ follows }) => follows),
     ...Object.values(TESTED_ELSEWHERE).flat(),

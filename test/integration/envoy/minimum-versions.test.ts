@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createLimitsDirectory } from '../../config/support.ts';
 import { useTestCertificates } from '../../support/docs/certificates.ts';
-import { findRecipe, listRecipes } from '../../support/docs/limits-page.ts';
+import { findRecipe, listRecipes, readCallModesRecipe } from '../../support/docs/limits-page.ts';
 import {
   ALL_OTHERS,
   isSupportedOn,
@@ -21,6 +21,8 @@ import {
 import { type Resource, readObjects } from '../gateways/scenarios.ts';
 
 const VERSIONS = ['1.36', '1.38', '1.40'] as const;
+/** The manual says that no real Envoy of this version was tested. The earlier ones must still refuse its recipes. */
+const UNTESTED_VERSION = '1.41';
 const VALIDATE_MS_MAX = 60_000;
 
 const readBasic = () => createTestBootstrap('basic.yaml', { weir: [1], application: [1] });
@@ -45,8 +47,17 @@ function buildGatewayFilter(manifest: string): string {
   return JSON.stringify(bootstrap).replace(/outbound\|[^"]+/, 'weir');
 }
 
+function buildCallModes(): string {
+  const bootstrap = readBasic();
+  useRecipes(bootstrap, [{ ...CALL_MODES, domain: 'shop' }]);
+  configureFilter(bootstrap, CALL_MODES.filterFields);
+  return JSON.stringify(bootstrap);
+}
+
 const RECIPES = listRecipes();
+const CALL_MODES = readCallModesRecipe();
 const FILES = [
+  { title: CALL_MODES.title, text: buildCallModes() },
   ...BOOTSTRAPS.map((title) => ({
     title,
     text: useTestCertificates(readFileSync(ENVOY_DIR + title, 'utf8')),
@@ -57,10 +68,12 @@ const FILES = [
   })),
 ];
 
-test('the table names only existing recipes and files, and only tested versions', () => {
+test('the table names only existing recipes and files, and only known versions', () => {
   const titles = [...RECIPES, ...FILES].map(({ title }) => title);
   expect([...titles, ALL_OTHERS]).toEqual(expect.arrayContaining([...MINIMUM_VERSIONS.keys()]));
-  expect(VERSIONS).toEqual(expect.arrayContaining([...MINIMUM_VERSIONS.values()]));
+  expect([...VERSIONS, UNTESTED_VERSION]).toEqual(
+    expect.arrayContaining([...MINIMUM_VERSIONS.values()]),
+  );
 });
 
 for (const version of VERSIONS) {

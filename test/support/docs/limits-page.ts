@@ -72,6 +72,19 @@ export function listLlmRecipes(): Example[] {
   ];
 }
 
+/** No Envoy that the tests have accepts this recipe's `filterFields`, so `listRecipes` omits it. */
+export function readCallModesRecipe(): Omit<Example, 'outcomes'> & {
+  filterFields: Record<string, string>;
+} {
+  const [, title = '', deleted = '', fields = ''] =
+    /^### (.* call modes)\n[^]*?Delete the line `(.+?)`[^]*?^```yaml\n([^]*?)^```$/m.exec(
+      LLM_PAGE,
+    ) ?? [];
+  const { envoy, limits } = listLlmRecipes()[0] as Example;
+  const lines = envoy.split('\n').filter((line) => line.trim() !== deleted);
+  return { title, envoy: lines.join('\n'), limits, filterFields: parse(fields) };
+}
+
 /** A recipe that prints only a route uses the list of the first recipe. */
 export function listEverydayLimits(): Example[] {
   const recipes = parseExamples(EVERYDAY_PAGE);

@@ -35,7 +35,7 @@ export const FREE = { total: 0, output: 0, cost: 'reported' };
 
 /**
  * `shipped` is the listener of envoy/token-quota.yaml. `undeclared` has no refuse_uncounted, as in 0.8.0, and allows
- * WebSockets, as Istio does. `switched` has the other values of the Lua file's switches, and the paths that the guide adds.
+ * WebSockets, as Istio does. `switched` has the other values of the Lua file's switches, and the paths that the manual adds.
  */
 export type Setup = 'shipped' | 'undeclared' | 'switched';
 
@@ -67,7 +67,7 @@ function buildBootstrap(modelPort: number) {
   const inline_string = source
     .replace('ADD_STREAM_OPTIONS = true', 'ADD_STREAM_OPTIONS = false')
     .replace('ALLOW_SEVERAL_CHOICES = false', 'ALLOW_SEVERAL_CHOICES = true')
-    .concat(readCodeBlock('guides/llm-tokens.md', 'table.insert'));
+    .concat(readCodeBlock('reference/llm-filter.md', 'table.insert'));
   bootstrap.static_resources.listeners = [
     cloneListener('shipped', listener),
     undeclared,

@@ -123,7 +123,7 @@ describeWithEnvoy('requests through the LLM usage filter', (envoyPath) => {
     ['/api/generate', REPORTED, { total: 15, cost: 'estimated' }],
     ['/v1/rerank', UNSURE, FREE],
     ['/v1/assistants', FREE, FREE],
-  ])("the guide's lines allow %s", async (path, withUsage, withoutUsage) => {
+  ])("the manual's lines allow %s", async (path, withUsage, withoutUsage) => {
     await expectRefusal(path, path);
     expect(await charge(path, 'switched')).toMatchObject(withUsage);
     expect(await chargeWithoutUsage(path, 'switched')).toMatchObject(withoutUsage);
