@@ -39,6 +39,7 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   customer_key: detectLimit(({ inheritsRecord }) => inheritsRecord),
   'unlimited customer': detectLimit(({ whenLimited }) => whenLimited !== undefined),
   'blocked customer': detectLimit(({ isCustomerBlocked }) => isCustomerBlocked),
+  'limit of 0': detectLimit(({ capacity }) => capacity === 0),
   'billing day': detectLimit(({ hasBillingDay }) => hasBillingDay),
   keep_periods: detectLimit(({ usageName }) => usageName !== null),
   override: detectLimit(({ override }) => override !== null),

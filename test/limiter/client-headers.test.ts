@@ -60,7 +60,7 @@ test.each([
   ['path=a;day=a@2', '"checkout";q=2;w=86400', '"checkout";r=0;t=79200'],
   // A limit in shadow mode does not make its quota group look fuller.
   ['main=a;spare=a', '"9/day";q=9;w=86400', '"9/day";r=8;t=79200'],
-  ['free=a;other=a;banned=a@0'],
+  ['free=a;other=a;banned=a@-1'],
 ])('the policy headers of %s list the enforced, visible limits', (request, ...values) => {
   const headers = { response: null, request: null, perUnit: false, policy: true };
   const { responseHeaders } = runScenario(FILE, request, { headers }).response;
@@ -73,7 +73,8 @@ test.each([
   ['day=a;most=a', '2', '1'],
   ['most=a;day=a', '2', '1'],
   ['upload=a;day=a', '2', '1'],
-  ['day=a@2;banned=a@0', '2', '0'],
+  ['day=a@2;banned=a@0 rejected', '0', '0', 'application/problem+json'],
+  ['day=a@2;banned=a@-1', '2', '0'],
 ])('the per-unit headers of %s show the first of the tightest limits', (request, ...values) => {
   const headers = { response: null, request: null, perUnit: true };
   const { responseHeaders } = runScenario(FILE, request, { headers }).response;

@@ -119,7 +119,7 @@ export async function explainDescriptor(
   ];
   for (const { check, failure, lockoutSeconds } of counts.filter((count) => count !== null)) {
     const label = counts.length === 1 ? '' : ` of ${formatLimitName(check.rule as Rule)}`;
-    lines.push(`count${label}: ${formatUsage(check, failure)}`);
+    lines.push(...describeCount(label, check, failure));
     lines.push(...describeLockout(label, check, lockoutSeconds));
     lines.push(...describeChange(label, check, found, explanation));
   }
@@ -225,7 +225,11 @@ function describeRequestLimits(
     return [
       `${limit}, replaces the above for requests that supply it`,
       `counter: ${check.key}`,
-      `count of the request-supplied limit: ${formatUsage(check, requestLimitCounts[index]?.failure ?? null)}`,
+      ...describeCount(
+        ' of the request-supplied limit',
+        check,
+        requestLimitCounts[index]?.failure ?? null,
+      ),
       ...describeLockout('', check, requestLimitCounts[index]?.lockoutSeconds),
     ];
   });
@@ -312,8 +316,13 @@ function computeRemaining({ after, left, limit }: Check): number {
   return Math.max(0, left < 0 ? limit.capacity - after : left);
 }
 
-function formatUsage(check: Check, failure: string | null): string {
-  if (failure !== null) return failure;
+/** A limit of 0 does not count the requests that it rejects, so its empty counter says nothing about the client. */
+function describeCount(label: string, check: Check, failure: string | null): string[] {
+  if (failure === null && check.limit.capacity === 0 && check.after === 0) return [];
+  return [`count${label}: ${failure ?? formatUsage(check)}`];
+}
+
+function formatUsage(check: Check): string {
   const { after, resetSeconds, limit } = check;
   const exhausted = computeRemaining(check) > 0 ? '' : formatExhausted(check);
   if (isConcurrencyWindow(limit.window)) return `${after} in flight${exhausted}`;

@@ -46,7 +46,7 @@ export function recordRejected(stats: RuleStats, rule: Rule, hits: number, after
   if (rule.tally !== null) rule.tally.over += hits;
 }
 
-/** Records a rejection by `block_for` or of a CHECK. `count` is the counter's reading, which may be within the limit. */
+/** Records a rejection by `block_for`, by a limit of 0 or of a CHECK. `count` is the counter's reading, which may be within the limit. */
 export function recordLockedOut(stats: RuleStats, rule: Rule, hits: number, count: number): void {
   recordUtilization(rule, count);
   recordOverLimit(stats, rule, hits);

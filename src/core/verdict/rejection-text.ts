@@ -127,8 +127,10 @@ function buildProblem(
   { checks, seconds }: RejectionContext,
 ): ProblemResponse {
   // If an override or a Redis outage caused the rejection, no limit was violated.
-  const exceededRules = checks.flatMap(({ code, rule, degraded, isLockedOut }) =>
-    code === Code.OVER_LIMIT && rule !== null && (degraded === null || isLockedOut) ? [rule] : [],
+  const exceededRules = checks.flatMap(({ code, rule, degraded, isLockedOut, isBanned }) =>
+    code === Code.OVER_LIMIT && rule !== null && (degraded === null || isLockedOut || isBanned)
+      ? [rule]
+      : [],
   );
   if (exceededRules.some(({ limit }) => limit.capacity === 0))
     return createNonRetryableProblem(customDetail || 'Retrying does not help.');

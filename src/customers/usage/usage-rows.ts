@@ -93,8 +93,8 @@ function listDoubts(totals: Totals, hasTerms: boolean): UsageNote[] {
   if (inferred > 0) notes.push('inferred_payments');
   if (estimated > 0) notes.push('estimated_costs');
   if (totals.unread > 0) notes.push('unread_responses');
-  if (refunded > credited + canceled && (hasTerms ? charged : rejected) > 0)
-    notes.push('refunded_rejections');
+  const refundable = hasTerms && totals.blocked === 0 ? charged : rejected;
+  if (refunded > credited + canceled && refundable > 0) notes.push('refunded_rejections');
   if (late > 0 || computeAllowed(totals) < 0) notes.push('late_refund');
   return notes;
 }

@@ -11,6 +11,7 @@ function createExplainer(isGlobalShadowMode = false) {
   const descriptors: TestDescriptor[] = [
     { key: 'user', limit: '2/hour' },
     { key: 'path', limit: '2/hour', shadowMode: true },
+    { key: 'banned', limit: '0/hour' },
   ];
   const { ask, store, limiter, overrides: operator } = createWorld(descriptors);
   const overrides = operator.active;
@@ -29,6 +30,16 @@ test('notes that an exhausted limit in shadow mode rejects nothing', async () =>
   const explainCount = async (text: string) => (await explain(text)).at(-1);
   expect(await explainCount('user=ann')).toMatch(/^count: 2, used up, the window/);
   expect(await explainCount('path=/')).toMatch(/^count: 2, used up but in shadow mode, the window/);
+});
+
+test('shows a count under a limit of 0 only if hits were counted', async () => {
+  const { ask, explain } = createExplainer();
+  const listCounts = async () =>
+    (await explain('banned=a')).filter((line) => line.startsWith('count:'));
+  ask('banned=a');
+  expect(await listCounts()).toEqual([]);
+  ask('banned=a,weir_cost=reported', { hitsAddend: 7 });
+  expect(await listCounts()).toEqual([expect.stringMatching(/^count: 7, used up/)]);
 });
 
 test('returns one JSON object with the remaining quota of each limit', async () => {

@@ -173,7 +173,7 @@ function generateLimit(random: Random, unit: Unit): FileLimit {
   return {
     unit,
     requests_per_unit:
-      window.burst === undefined && random.chance(0.03) ? 0 : random.integer(2, 12),
+      window.burst === undefined && random.chance(0.06) ? 0 : random.integer(2, 12),
     ...window,
     ...random.maybe(0.45, { plans: { business: generateAmount(random) } }),
     ...random.maybe(0.12, { hidden: true }),
@@ -231,7 +231,7 @@ function generateRequestLimit(random: Random, rule: FileRule): RequestLimit {
   const limits = listRateLimits(rule);
   const counterpart = limits.length > 0 && random.chance(0.7) ? random.pick(limits) : {};
   return {
-    requests: random.integer(2, 9),
+    requests: random.chance(0.06) ? 0 : random.integer(2, 9),
     unit: counterpart.unit ?? random.pick(['minute', 'hour', 'day', 'month']),
     multiplier: counterpart.unit_multiplier ?? 1,
   };

@@ -23,7 +23,7 @@ export interface Reading extends LockoutCheck {
   /** Set if the limit's counter is locked out after the call. */
   readonly lockout?: Lockout;
   readonly isOver: boolean;
-  /** The over-limit cache or a customer's block answered, and nothing was counted. */
+  /** The over-limit cache or a limit of 0 answered, and nothing was counted. */
   readonly isCached: boolean;
   readonly countBefore: number;
   /** The count that the response reports. */
@@ -104,10 +104,11 @@ function chargeAll(
     const counter = readCounter(counters, check.limit, now, choose);
     const count = readCount(counter, check.limit, now);
     const isCached =
-      check.limit.isCustomerBlocked ||
+      isUncountedBan(check, choose) ||
       (!check.canBeLockedOut && mayBeCached(context, policy, check) && choose(2) === 1);
     const isOver =
       isCached ||
+      isBan(check) ||
       (check.withheld
         ? count + check.withheld.hitsToFit > check.limit.capacity
         : !fits(check, count, isAtomic));
@@ -118,7 +119,9 @@ function chargeAll(
     !(settings.SHADOW_MODE || limit.isShadow || isQuota(limit, settings));
   const blockers = before.filter(
     (reading) =>
-      reading.isOver && isBinding(reading) && (reading.withheld !== undefined || canBlock(reading)),
+      reading.isOver &&
+      isBinding(reading) &&
+      (reading.withheld !== undefined || canBlock(reading) || isBlockingBan(reading)),
   );
   // With all_or_nothing, quotas that are all exhausted do.
   const quotas = before.filter(
@@ -134,7 +137,9 @@ function chargeAll(
   );
   const isBlocked = policy !== 'independent' && (blockers.length > 0 || isOutOfQuota);
   const isBlockedByCache =
-    isBlocked && (blockers.some(({ isCached }) => isCached) || areAllQuotas(isKnownOver));
+    isBlocked &&
+    (blockers.some((reading) => reading.isCached || isBlockingBan(reading)) ||
+      areAllQuotas(isKnownOver));
   return before.map((reading) => {
     const { action, limit, hits, count, isOver, isCached } = reading;
     if (isCached || reading.withheld) return reading;
@@ -143,12 +148,32 @@ function chargeAll(
     if (action === 'payment') return applyHits(reading, now);
     // The other limits of a blocked call are only read, so they report whether they are already over.
     const isTested = isBinding(reading) || (quotas.includes(reading) && !limit.isShadow);
-    if (isBlockedByCache || (isBlocked && !isTested)) {
-      return { ...reading, isOver: hits === 0 ? isOver : count > limit.capacity };
+    const isOwnBan = isBan(reading) && isBinding(reading);
+    if (!isOwnBan && (isBlockedByCache || (isBlocked && !isTested))) {
+      return { ...reading, isOver: hits === 0 || isBan(reading) ? isOver : count > limit.capacity };
     }
     const isCounted = isOver ? isFixed && !(isAtomic && isBlocked) : !isBlocked;
     return isCounted ? applyHits(reading, now) : reading;
   });
+}
+
+/** A limit of 0 rejects everything but a refund. */
+function isBan({ limit, action }: Check): boolean {
+  return limit.capacity === 0 && action !== 'refund';
+}
+
+/** The other limits of such a call are only read, unless they are independent. */
+export function isBlockingBan(check: Check): boolean {
+  return isBan(check) && !(check.action === 'payment' && check.declared === 'reported');
+}
+
+/** A limit of 0 counts only with `keep_periods`, or a cost that the replica knows to be for finished work. */
+function isUncountedBan(check: Check, choose: Choose): boolean {
+  const { limit, hits, declared, isPaidAfterwards } = check;
+  if (!isBan(check)) return false;
+  if (limit.isCustomerBlocked || hits === 0) return true;
+  if (limit.usageName !== null || declared === 'reported') return false;
+  return !isPaidAfterwards || choose(2) === 1;
 }
 
 /** Whether the cache or a lockout settles this limit before any counter is charged. */

@@ -155,7 +155,7 @@ function matchDescriptor(
     limits: fileLimits,
     supplied: null,
   };
-  if (requestLimit === undefined || isExempt) return match;
+  if (requestLimit === undefined || (isExempt && requestLimit.requests > 0)) return match;
   const supplied = buildRequestLimit(context, { entries, rules, fileLimits }, requestLimit);
   if (fileLimits.some(hasOperatorNumber)) {
     const enforce = (limit: Limit): Limit =>

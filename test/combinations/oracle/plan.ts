@@ -91,7 +91,7 @@ export function planCall(context: PlanContext, call: Call): Plan {
   const applying = all.filter(
     ({ limit, isOfBlockedCustomer }) => isOfBlockedCustomer || !replaced.has(limit.name),
   );
-  const isExempt = matches.some(({ rule }) => rule?.exempt);
+  const isExempt = matches.some(({ rule, isUnlimited }) => rule?.exempt && isUnlimited);
   const checks = isExempt ? keepDespiteExemption(context, call, applying) : applying;
   const isBlocked =
     context.operator.mode !== 'open' &&

@@ -8,7 +8,14 @@ import {
   type ResponseFields,
   type StatusFields,
 } from '../transcript.ts';
-import { type Choose, isKnownOver, isViolated, type Outcome, type Reading } from './decide.ts';
+import {
+  type Choose,
+  isBlockingBan,
+  isKnownOver,
+  isViolated,
+  type Outcome,
+  type Reading,
+} from './decide.ts';
 import type { Limit } from './limits.ts';
 import { isQuota, type Plan, type PlanContext } from './plan.ts';
 import { buildReport, longest, type Report } from './times.ts';
@@ -45,7 +52,7 @@ export function buildResponse(
   const hasCacheHit = readings.some((reading) =>
     isAtomic && isQuota(reading.limit, settings)
       ? isKnownOver(reading)
-      : reading.isCached || reading.withheld !== undefined,
+      : reading.isCached || isBlockingBan(reading) || reading.withheld !== undefined,
   );
   const timeContext = { ...context, isAtomic, hasCacheHit, isForced: operator.mode !== null };
   const reports = readings.map((reading) => buildReport(reading, timeContext));
@@ -166,15 +173,22 @@ function buildStatus(report: Report | undefined): Omit<StatusFields, 'isShadowOv
   return { code, limit, remaining: report.remaining };
 }
 
-/** The headers show the last limit that rejects outside quota mode, or else the one with the least remaining quota. */
+/** An exceeded limit comes first, and then the one with the least remaining quota. */
+function findTightest(reports: readonly Report[]): Report | undefined {
+  const exceeded = keepLowest(reports, (report) => !isViolated(report));
+  return keepLowest(exceeded, ({ remaining }) => remaining)[0];
+}
+
+/** Of the limits that reject outside quota mode, the headers show the last with the least remaining quota. */
 function buildLimitHeaders(
   reported: readonly (Report | undefined)[],
   settings: Settings,
 ): Header[] {
   const visible = reported.flatMap((report) => (report?.limit.isHidden === false ? [report] : []));
-  const shown =
-    visible.findLast((report) => isViolated(report) && !isQuota(report.limit, settings)) ??
-    keepLowest(visible, ({ remaining }) => remaining)[0];
+  const rejecting = visible.filter(
+    (report) => isViolated(report) && !isQuota(report.limit, settings),
+  );
+  const shown = keepLowest(rejecting, ({ remaining }) => remaining).at(-1) ?? findTightest(visible);
   if (shown === undefined) return [];
   return [
     ['RateLimit-Limit', String(shown.limit.requests)],
@@ -183,15 +197,14 @@ function buildLimitHeaders(
   ];
 }
 
-/** Groups the visible, enforced limits, and keeps those with the least remaining quota in each group. */
-function groupTightest(
+function groupEnforced(
   reports: readonly Report[],
   name: (limit: Limit) => string,
 ): [string, Report[]][] {
   const visible = reports.filter(({ limit }) => !limit.isHidden && !limit.isShadow);
   return [...new Set(visible.map(({ limit }) => name(limit)))].map((group) => {
     const members = visible.filter(({ limit }) => name(limit) === group);
-    return [group, keepLowest(members, ({ remaining }) => remaining)];
+    return [group, members];
   });
 }
 
@@ -199,10 +212,13 @@ function buildUnitHeaders(reports: readonly Report[]): Header[] {
   const suffix = ({ unit, multiplier }: Limit): string =>
     `${multiplier > 1 ? `${multiplier}-` : ''}${unit?.[0]?.toUpperCase()}${unit?.slice(1)}s`;
   const timed = reports.filter(({ limit }) => limit.unit !== null);
-  return groupTightest(timed, suffix).flatMap(([name, [report]]): Header[] => [
-    [`RateLimit-Limit-${name}`, String(report?.limit.requests)],
-    [`RateLimit-Remaining-${name}`, String(report?.remaining)],
-  ]);
+  return groupEnforced(timed, suffix).flatMap(([name, members]): Header[] => {
+    const { limit, remaining } = findTightest(members) as Report;
+    return [
+      [`RateLimit-Limit-${name}`, String(limit.requests)],
+      [`RateLimit-Remaining-${name}`, String(remaining)],
+    ];
+  });
 }
 
 function formatPolicyName(limit: Limit): string {
@@ -211,9 +227,9 @@ function formatPolicyName(limit: Limit): string {
 
 function buildPolicyHeaders(deciding: readonly Report[], choose: Choose): Header[] {
   const listed = deciding.filter(({ limit }) => limit.requests > 0);
-  const items = groupTightest(listed, formatPolicyName).map(([name, tightest]) => {
+  const items = groupEnforced(listed, formatPolicyName).map(([name, members]) => {
     const { limit, remaining, nextQuota } = chooseLongest(
-      tightest,
+      keepLowest(members, (item) => item.remaining),
       (item) => item.nextQuota,
       choose,
     );

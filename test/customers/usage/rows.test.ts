@@ -65,6 +65,16 @@ test('a row shows hang-ups apart from refunds, and notes each doubt', async () =
       { allowed: 6, rejected: 4, refunded: 3, notes: ['refunded_rejections'] },
     ],
     ['allowed=9 rejected=4 refunded=3', { allowed: 6, rejected: 4, refunded: 3 }],
+    // A blocked client's refunds are set against its rejected hits first, and no rejected hit serves twice.
+    ['allowed=9 refunded=3 blocked=3', { allowed: 6, refunded: 3 }],
+    [
+      'allowed=9 rejected=4 refunded=6 blocked=6',
+      { allowed: 7, rejected: 4, refunded: 6, notes: ['refunded_rejections'] },
+    ],
+    [
+      'allowed=9 rejected=4 charged=3 refunded=6 excess=3 blocked=3',
+      { allowed: 7, rejected: 4, refunded: 6, notes: ['refunded_rejections'] },
+    ],
   ] as const;
   for (const [at, [counts]] of cases.entries()) {
     await spend(`customer=c${at}`, 1);
@@ -80,7 +90,9 @@ test('a row shows hang-ups apart from refunds, and notes each doubt', async () =
     notes: [],
   };
   const { usages } = await listPage({});
-  expect(usages.toSorted((a, b) => a.descriptor.localeCompare(b.descriptor))).toEqual(
+  expect(
+    usages.toSorted((a, b) => a.descriptor.localeCompare(b.descriptor, 'en', { numeric: true })),
+  ).toEqual(
     cases.map(([, fields], at) => ({
       descriptor: `customer=c${at}`,
       entries: { customer: `c${at}` },
@@ -164,8 +176,8 @@ test("a listing does not read the counters of another customer, or of another li
   for (const selection of ['--limit daily', '--customer ann']) await list(`shop ${selection}`);
   const suffixes = read.mock.calls.flat(2).map(({ suffix }) => suffix);
   expect(['ann', 'vip'].filter((customer) => suffixes.includes(customer))).toEqual(['ann']);
-  // A read has the 14 counters of at most 50 customers, so that it does not delay requests.
-  expect(Math.max(...read.mock.calls.map(([counters]) => counters.length))).toBe(50 * 14);
+  // A read has the 15 counters of at most 50 customers, so that it does not delay requests.
+  expect(Math.max(...read.mock.calls.map(([counters]) => counters.length))).toBe(50 * 15);
 });
 
 test("a row shows an override while its period runs, and a request's own limit afterward", async () => {

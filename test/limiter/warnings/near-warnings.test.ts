@@ -140,7 +140,7 @@ test.each([
     wallNow,
     onNear: (...args) => readings.push(args[2]),
   });
-  runScenario(FILE, `other=a;ip=a@0;${key}=a@8 warned`, { nearWarnings });
+  runScenario(FILE, `other=a;ip=a@0;${key}=a@8 rejected warned`, { nearWarnings });
   expect(readings).toEqual([{ entries: [{ key, value: 'a' }], count: 8, resetsAt }]);
 });
 

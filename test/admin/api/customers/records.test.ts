@@ -122,7 +122,7 @@ test('a blocked customer is always rejected and uses no quota, also after a chan
 
   await shop.update('customer=unpaid', { limits: [{ amount: '0/month' }] });
   expect((await shop.update('customer=unpaid', { blocked: false })).warnings).toEqual([
-    'customer=unpaid is still rejected by the limit monthly (0/month for this customer), with 0 used',
+    'customer=unpaid is still rejected by the limit monthly (0/month for this customer)',
   ]);
 
   await shop.update('all=blocked', { blocked: true });
