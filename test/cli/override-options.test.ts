@@ -85,7 +85,7 @@ test.each([
 });
 
 test.each([
-  ['override', 'missing command: expected one of list, set, clear, import'],
+  ['override', 'missing command: expected one of list, set, clear'],
   ['override lsit', "unknown command 'lsit' (Did you mean list?)"],
   ['override list a b', 'a descriptor requires --standing'],
   ['override set --mode open --reason x', "missing required argument 'domain'"],
@@ -101,7 +101,6 @@ test.each([
   ['override clear a --force --reason x', "unknown option '--force'"],
   ['override set a --mode open --all --reason x', "unknown option '--all'"],
   ['override clear a --for 1h --reason x', "unknown option '--for'"],
-  ['override import a - --standing --reason x', "unknown option '--standing'"],
   [
     'override set a b=c --standing --limit 5 --for 1h --reason x',
     '--for cannot be used with --standing',

@@ -11,7 +11,6 @@ const CHANGES = [
   'override set shop a=1 --standing --limit 5 --reason r',
   'override clear shop --reason r',
   'counter reset shop a=1 --reason r',
-  'override import shop - --reason r',
   'customer import shop - --reason r',
   'customer block shop a=1 --reason r',
   'customer delete shop a=1 --reason r',
@@ -78,7 +77,7 @@ test.each<RequestListener>([
 });
 
 test('a port without the customer API is named as the cause', async () => {
-  const { errors } = await run('override import shop - --reason r', (_request, response) =>
+  const { errors } = await run('customer import shop - --reason r', (_request, response) =>
     response.writeHead(404).end('404 page not found'),
   );
   expect(errors).toEqual([expect.stringContaining('Check that this is the ADMIN_PORT')]);

@@ -1,11 +1,10 @@
 /**
- * Customer limits: `weir override import`, and the `--standing` form of list, set and clear. The admin API calls
+ * Customer limits: the `--standing` form of list, set and clear. The admin API calls
  * customer limits "standing limits", and reports invalid ones in its `faults` field.
  */
 
 import type { JsonValue } from '@bufbuild/protobuf';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
-import { formatCount, formatInteger } from '../../core/format-count.ts';
 import { fetchPages } from '../../core/pages.ts';
 import { formatCsvRow } from '../../customers/csv/csv-row.ts';
 import { connectAdmin, getReceivedJson } from '../admin-client.ts';
@@ -13,8 +12,6 @@ import type { Context, OptionValues } from '../command.ts';
 import { CommandError, ExitCode } from '../errors.ts';
 import type { ADMIN_OPTIONS, CHANGE_OPTIONS } from '../options.ts';
 import { listEffects, printJson, printLines, printPage, printWarnings } from '../output/output.ts';
-import { formatImportDetails } from './format.ts';
-import type { ImportOptions } from './import-table.ts';
 
 type ChangeOptions = OptionValues<typeof CHANGE_OPTIONS>;
 
@@ -67,35 +64,5 @@ export async function listCustomerLimits(
   }
   if (options.json) printJson({ limits }, output);
   else if (count === 0) output.printError('no customer limits: the limits files apply');
-  return ExitCode.OK;
-}
-
-export async function importCustomerLimits(
-  options: ImportOptions,
-  context: Context,
-): Promise<ExitCode> {
-  const { output } = context;
-  // Loaded lazily, so that other commands do not load the CSV parser.
-  const { importTable } = await import('./import-table.ts');
-  const { rows, response } = await importTable({ ...options, isPositional: true }, context);
-  const { added = 0, changed = 0, unchanged = 0, removed = 0 } = response.counts ?? {};
-  const { kept } = response;
-  if (options.json) {
-    const notInFile = kept + (options.replace ? removed : 0);
-    printJson({ added, changed, unchanged, removed, notInFile }, output);
-    return ExitCode.OK;
-  }
-  output.print(
-    `${formatCount(rows, 'limit')}: ${formatInteger(added)} new, ${formatInteger(changed)} changed, ${formatInteger(unchanged)} unchanged, ${formatInteger(removed)} removed`,
-  );
-  const { domain, replace, dryRun } = options;
-  printLines(
-    formatImportDetails(domain, replace ? response : { ...response, kept: 0 }, options),
-    output,
-  );
-  if (!dryRun && !replace && kept > 0)
-    output.print(
-      `kept ${formatCount(kept, 'limit')} not in the file: use --replace to remove them`,
-    );
   return ExitCode.OK;
 }

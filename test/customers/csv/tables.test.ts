@@ -1,6 +1,6 @@
 /** Tables of customers, as programs, people and spreadsheets write them. */
 import { Readable } from 'node:stream';
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { openTableFile } from '../../../src/cli/customers/table-file.ts';
 import { formatDescriptor, parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
 import { BillingDateReader } from '../../../src/customers/csv/billing-dates.ts';
@@ -17,7 +17,6 @@ const DOMAIN = {
   limitNames: ['burst', 'monthly'],
   plans: ['pro', 'team', 'Edu', 'EDU'],
 };
-const POSITIONAL = { isPositional: true };
 
 async function readTable(content: string | Buffer, options: Partial<TableOptions> = {}) {
   const bytes = Buffer.from(content);
@@ -65,151 +64,141 @@ function describeRow({ descriptor, change: { limits, ...fields } }: CustomerRow)
 const ACME = 'customer=acme 5000';
 const UTF16 = Buffer.from('\ufeffcustomer\tlimit\r\nacme\t5000\r\n', 'utf16le');
 
-describe.each([{}, POSITIONAL])('with the options %j', (options) => {
-  test.each<[string | Buffer, ...string[]]>([
-    ['customer=acme,5000', ACME],
-    ['\ufeffcustomer=acme;5000;\r\n', ACME],
-    [' "customer=acme" \t 5000\r', ACME],
-    ['Customer,Limit\nacme,5000', ACME],
-    ['LIMIT;Customer ID\n5.000;acme', ACME],
-    ['sep=|\ncustomer|limit\nacme|5000', ACME],
-    ['\ncustomer,limit\n\n,\nacme,"5,000.00"\n,\n', ACME],
-    ['who,limit\ncustomer=acme,5000', ACME],
-    ['customer,limit\n"=""acme""",5000', ACME],
-    [UTF16, ACME],
-    [UTF16.subarray(2), ACME],
-    [Buffer.from(UTF16).swap16(), ACME],
-    ['customer,seats,limit\nacme,12,5000', ACME, "ignored column 'seats'"],
-    ['customer,limit,seats\nacme,100,250', 'customer=acme 100', "ignored column 'seats'"],
-    ['#,customer,limit\n1,acme,5000', ACME, "ignored column '#'"],
-    [
-      'customer,limit,biling day\nacme,5000,15',
-      ACME,
-      "ignored column 'biling day'. Did you mean billing_day?",
-    ],
-    [
-      Buffer.from('customer,limit,name\nacme,5000,M\xfcller', 'latin1'),
-      ACME,
-      "ignored column 'name'",
-    ],
-    [
-      'customer,limit,note\nacme,5000,"a\nb"\nbits,,',
-      ACME,
-      "3: 'customer=bits' has no limit or plan: add one, or remove the row",
-      "ignored column 'note'",
-    ],
-    [
-      'Plans, December;\n\ncustomer;limit\nacme;5000',
-      ACME,
-      "skipped row 1 above the table: 'Plans, December'",
-    ],
-    ['Plans\n# old\ncustomer=acme,5000', ACME, "skipped row 1 above the table: 'Plans'"],
-    ['customer,limit\nacme,5000\nTotal,5000\n', ACME, "skipped a total in row 3: 'Total'"],
-    [
-      'customer,limit\n#old,1\nacme,5000\n# 2,2',
-      ACME,
-      "skipped a comment in 2 rows, first in row 2: '#old'",
-    ],
-    ['customer=acme,5000,15', ACME, "ignored a cell without a column title in row 1: '15'"],
-    [
-      'customer,limit\nYWNtZQ==,5\n"a,b",6\nmonthly=x,7',
-      'customer=YWNtZQ== 5',
-      'customer=a\\,b 6',
-      'monthly=x 7',
-    ],
-    [
-      '"customer=a\\,b",pro starts_on 15.03.2026',
-      'customer=a\\,b plan:pro billingDay:2026-03-15 no-number',
-    ],
-    [
-      'customer=a,starts_on 15\ncustomer=b,"burst=1,000/hour"',
-      'customer=a billingDay:15',
-      'customer=b burst=1000/hour',
-    ],
-    ['customer,limit\n"a\tb",5\n10.200.100.100,6', 'customer=a\tb 5', 'customer=10.200.100.100 6'],
-    ['customer,limit\ncustomer=1001.0,5', 'customer=1001.0 5'],
-    [
-      'customer,limit\na,PRO',
-      'customer=a plan:pro no-number',
-      "matched a plan despite its letter case in row 2: 'PRO'",
-    ],
-    [
-      'customer,limit,blocked,billing_day\na,1,t,NULL\nb,\\N,f,1773541800',
-      'customer=a blocked:true billingDay: 1',
-      'customer=b blocked:false billingDay:2026-03-15T02:30:00Z no-number',
-    ],
-    [
-      'customer=a,pro starts_on 2026-03-15 02:30:00+00',
-      'customer=a plan:pro billingDay:2026-03-15T02:30:00+00 no-number',
-    ],
-    [
-      'customer,limit,billing_day\na,5\n',
-      'customer=a billingDay: 5',
-      "read missing cells as empty in row 2: 'a'",
-    ],
-    [
-      'customer,limit,note\na,5,"1 Main St,\nLeeds, UK, Earth"',
-      'customer=a 5',
-      "ignored column 'note'",
-    ],
-    ['customer,limit,unit\nacme,5000,Day', 'customer=acme 5000/day'],
-    ['monthly,limit,billing_day\nacme,5000,15', 'monthly=acme billingDay:15 5000'],
-    ['customer,plan,limit\na,pro,\nb,,7', 'customer=a plan:pro no-number', 'customer=b plan: 7'],
-    ['customer,Monthly,burst limit,Blocked\na,9,,TRUE', 'customer=a blocked:true monthly=9 burst='],
-    [
-      'customer=a,"{""plan"":""pro"",""blocked"":true}"',
-      'customer=a plan:pro billingDay: clearLimits:true blocked:true',
-    ],
-  ])('reads %j', async (content, ...expected) => {
-    expect(await describeTable(content, options)).toEqual(expected);
-  });
+test.each<[string | Buffer, ...string[]]>([
+  ['customer=acme,5000', ACME],
+  ['\ufeffcustomer=acme;5000;\r\n', ACME],
+  [' "customer=acme" \t 5000\r', ACME],
+  ['Customer,Limit\nacme,5000', ACME],
+  ['LIMIT;Customer ID\n5.000;acme', ACME],
+  ['sep=|\ncustomer|limit\nacme|5000', ACME],
+  ['\ncustomer,limit\n\n,\nacme,"5,000.00"\n,\n', ACME],
+  ['who,limit\ncustomer=acme,5000', ACME],
+  ['customer,limit\n"=""acme""",5000', ACME],
+  [UTF16, ACME],
+  [UTF16.subarray(2), ACME],
+  [Buffer.from(UTF16).swap16(), ACME],
+  ['customer,seats,limit\nacme,12,5000', ACME, "ignored column 'seats'"],
+  ['customer,limit,seats\nacme,100,250', 'customer=acme 100', "ignored column 'seats'"],
+  ['#,customer,limit\n1,acme,5000', ACME, "ignored column '#'"],
+  [
+    'customer,limit,biling day\nacme,5000,15',
+    ACME,
+    "ignored column 'biling day'. Did you mean billing_day?",
+  ],
+  [
+    Buffer.from('customer,limit,name\nacme,5000,M\xfcller', 'latin1'),
+    ACME,
+    "ignored column 'name'",
+  ],
+  [
+    'customer,limit,note\nacme,5000,"a\nb"\nbits,,',
+    ACME,
+    "3: 'customer=bits' has no limit or plan: add one, or remove the row",
+    "ignored column 'note'",
+  ],
+  [
+    'Plans, December;\n\ncustomer;limit\nacme;5000',
+    ACME,
+    "skipped row 1 above the table: 'Plans, December'",
+  ],
+  ['Plans\n# old\ncustomer=acme,5000', ACME, "skipped row 1 above the table: 'Plans'"],
+  ['customer,limit\nacme,5000\nTotal,5000\n', ACME, "skipped a total in row 3: 'Total'"],
+  [
+    'customer,limit\n#old,1\nacme,5000\n# 2,2',
+    ACME,
+    "skipped a comment in 2 rows, first in row 2: '#old'",
+  ],
+  ['customer=acme,5000,15', ACME, "ignored a cell without a column title in row 1: '15'"],
+  [
+    'customer,limit\nYWNtZQ==,5\n"a,b",6\nmonthly=x,7',
+    'customer=YWNtZQ== 5',
+    'customer=a\\,b 6',
+    'monthly=x 7',
+  ],
+  [
+    '"customer=a\\,b",pro starts_on 15.03.2026',
+    'customer=a\\,b plan:pro billingDay:2026-03-15 no-number',
+  ],
+  [
+    'customer=a,starts_on 15\ncustomer=b,"burst=1,000/hour"',
+    'customer=a billingDay:15',
+    'customer=b burst=1000/hour',
+  ],
+  ['customer,limit\n"a\tb",5\n10.200.100.100,6', 'customer=a\tb 5', 'customer=10.200.100.100 6'],
+  ['customer,limit\ncustomer=1001.0,5', 'customer=1001.0 5'],
+  [
+    'customer,limit\na,PRO',
+    'customer=a plan:pro no-number',
+    "matched a plan despite its letter case in row 2: 'PRO'",
+  ],
+  [
+    'customer,limit,blocked,billing_day\na,1,t,NULL\nb,\\N,f,1773541800',
+    'customer=a blocked:true billingDay: 1',
+    'customer=b blocked:false billingDay:2026-03-15T02:30:00Z no-number',
+  ],
+  [
+    'customer=a,pro starts_on 2026-03-15 02:30:00+00',
+    'customer=a plan:pro billingDay:2026-03-15T02:30:00+00 no-number',
+  ],
+  [
+    'customer,limit,billing_day\na,5\n',
+    'customer=a billingDay: 5',
+    "read missing cells as empty in row 2: 'a'",
+  ],
+  [
+    'customer,limit,note\na,5,"1 Main St,\nLeeds, UK, Earth"',
+    'customer=a 5',
+    "ignored column 'note'",
+  ],
+  ['customer,limit,unit\nacme,5000,Day', 'customer=acme 5000/day'],
+  ['monthly,limit,billing_day\nacme,5000,15', 'monthly=acme billingDay:15 5000'],
+  ['customer,plan,limit\na,pro,\nb,,7', 'customer=a plan:pro no-number', 'customer=b plan: 7'],
+  ['customer,Monthly,burst limit,Blocked\na,9,,TRUE', 'customer=a blocked:true monthly=9 burst='],
+  [
+    'customer=a,"{""plan"":""pro"",""blocked"":true}"',
+    'customer=a plan:pro billingDay: clearLimits:true blocked:true',
+  ],
+])('reads %j', async (content, ...expected) => {
+  expect(await describeTable(content)).toEqual(expected);
+});
 
-  test.each<[string | Buffer, string]>([
-    ['customer,limit,note\nacme,5,000', "2: '5,000' was read as two cells"],
-    ['customer,limit,seats\nacme,5,500,3', "2: '5,500' was read as two cells"],
-    ['customer=a,20,000/month', "1: '20,000/month' was read as two cells"],
-    ['customer=a,80/hour,500/month', "1: '500/month' is in a column without a title"],
-    ['customer=a,pro,starts_on 15', "1: 'starts_on 15' is in a column without a title"],
-    ['acme,5/hour\ncustomer=a,5', "1: invalid descriptor 'acme'"],
-    ['customer=a\\b,5', "1: unescaped backslash in 'customer=a\\b'"],
-    ['customer=a,5 apples', "1: invalid limit '5 apples'"],
-    ['customer,limit\nTotal,1\nacme,1', "2: 'Total' looks like a total"],
-    ['customer,limit\n,5', '2: the row names no customer'],
-    ['customer,limit\n1.23457E+11,5', "2: '1.23457E+11' may have been rounded"],
-    ['customer,limit\n"1,001",5', "2: '1,001' looks like an ID that was formatted as a number"],
-    ["customer,limit\n'acme,5", "2: ''acme' starts with a quote"],
-    ['customer,limit\nNULL,5', '2: the row names no customer'],
-    ['customer,limit\na,5\nAverage,5', "3: 'Average' looks like a summary row"],
-    ['customer,note,limit\na,",1\nb,",2', '2: a quote joins this row with the following ones'],
-    ['customer,limit\n#N/A,5', '2: the customer is the formula error #N/A'],
-    ['customer,limit\n"a\nb",5', "2: 'a\\nb' contains a line break"],
-    ['customer=a\u200b,5', 'or an invisible character'],
-    ['customer,plan,limit\na,pro,free', "2: the row has both 'pro' and 'free'"],
-    ['customer,limit,blocked\na,1,maybe', "2: invalid value 'maybe' for blocked"],
-    ['descriptor,limits\ncustomer=a,pro', "2: invalid limits 'pro'"],
-    [Buffer.from('customer=M\xfcller,5', 'latin1'), '1: the text is not valid UTF-8'],
-    ['customer,limit,note\na,1,"x\nb,2,"y"', '2: a quoted cell is not closed'],
-    ['customer,limit\na,1\n"b,2', '3: a quoted cell is not closed'],
-    ['client,limit\nacme,5', 'no column of row 1 identifies the customer'],
-    [
-      'customer,limit,Limit\nacme,5,6',
-      "columns 'limit' and 'Limit' of row 1 have the same meaning",
-    ],
-    ['PK\x03\x04...', 'is a workbook (.xlsx, .ods)'],
-    [Buffer.alloc(8), 'is not a text file'],
-  ])('rejects %j', async (content, message) => {
-    expect(await describeTable(content, options)).toContainEqual(expect.stringContaining(message));
-  });
+test.each<[string | Buffer, string]>([
+  ['customer,limit,note\nacme,5,000', "2: '5,000' was read as two cells"],
+  ['customer,limit,seats\nacme,5,500,3', "2: '5,500' was read as two cells"],
+  ['customer=a,20,000/month', "1: '20,000/month' was read as two cells"],
+  ['customer=a,80/hour,500/month', "1: '500/month' is in a column without a title"],
+  ['customer=a,pro,starts_on 15', "1: 'starts_on 15' is in a column without a title"],
+  ['acme,5/hour\ncustomer=a,5', "1: invalid descriptor 'acme'"],
+  ['customer=a\\b,5', "1: unescaped backslash in 'customer=a\\b'"],
+  ['customer=a,5 apples', "1: invalid limit '5 apples'"],
+  ['customer,limit\nTotal,1\nacme,1', "2: 'Total' looks like a total"],
+  ['customer,limit\n,5', '2: the row names no customer'],
+  ['customer,limit\n1.23457E+11,5', "2: '1.23457E+11' may have been rounded"],
+  ['customer,limit\n"1,001",5', "2: '1,001' looks like an ID that was formatted as a number"],
+  ["customer,limit\n'acme,5", "2: ''acme' starts with a quote"],
+  ['customer,limit\nNULL,5', '2: the row names no customer'],
+  ['customer,limit\na,5\nAverage,5', "3: 'Average' looks like a summary row"],
+  ['customer,note,limit\na,",1\nb,",2', '2: a quote joins this row with the following ones'],
+  ['customer,limit\n#N/A,5', '2: the customer is the formula error #N/A'],
+  ['customer,limit\n"a\nb",5', "2: 'a\\nb' contains a line break"],
+  ['customer=a\u200b,5', 'or an invisible character'],
+  ['customer,plan,limit\na,pro,free', "2: the row has both 'pro' and 'free'"],
+  ['customer,limit,blocked\na,1,maybe', "2: invalid value 'maybe' for blocked"],
+  ['descriptor,limits\ncustomer=a,pro', "2: invalid limits 'pro'"],
+  [Buffer.from('customer=M\xfcller,5', 'latin1'), '1: the text is not valid UTF-8'],
+  ['customer,limit,note\na,1,"x\nb,2,"y"', '2: a quoted cell is not closed'],
+  ['customer,limit\na,1\n"b,2', '3: a quoted cell is not closed'],
+  ['client,limit\nacme,5', 'no column of row 1 identifies the customer'],
+  ['customer,limit,Limit\nacme,5,6', "columns 'limit' and 'Limit' of row 1 have the same meaning"],
+  ['PK\x03\x04...', 'is a workbook (.xlsx, .ods)'],
+  [Buffer.alloc(8), 'is not a text file'],
+])('rejects %j', async (content, message) => {
+  expect(await describeTable(content)).toContainEqual(expect.stringContaining(message));
 });
 
 test.each<[string, Partial<TableOptions>, string]>([
-  ['customer,quota\nacme,5000', POSITIONAL, "read column 'quota' as the limit"],
+  ['customer,quota\nacme,5000', { renames: [['quota', 'limit']] }, ACME],
   ['customer,quota\nacme,5000', {}, 'no column of row 1 has a value to import'],
-  ['customer,seats,quota\nacme,12,5000', POSITIONAL, "2: 'quota' may also be the limit"],
-  ['who,what\ncustomer=acme,5000', POSITIONAL, ACME],
-  ['customer,plan\nacme,5000', POSITIONAL, ACME],
-  ['plan,limit\nfree,5', POSITIONAL, 'plan=free 5'],
-  ['customer,limit\nacme,5000,note', POSITIONAL, ACME],
   ['customer,plan\nAcme, Inc,pro', {}, "2: 'pro' is beyond the last title"],
   ['monthly,plan,customer\n9,pro,acme', {}, 'customer=acme plan:pro monthly=9'],
   ['company,customer,plan\n#1 Plumbing,acme,pro', {}, "2: '#1 Plumbing' starts like a comment"],
@@ -219,7 +208,6 @@ test.each<[string, Partial<TableOptions>, string]>([
     "2: '#1001' could be an ID or a comment: write 'customer=#1001'",
   ],
   ['customer,plan\ncustomer=#1001,pro', {}, 'customer=#1001 plan:pro'],
-  ['customer,limit\n#1001,5', POSITIONAL, 'skipped a comment in row 2'],
   ['company,customer,plan\n# new, unpaid', {}, 'skipped a comment in row 2'],
   ['path,customer,limit\n/a,acme,5', {}, 'customer=acme,path=/a 5'],
   [

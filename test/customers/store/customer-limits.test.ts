@@ -38,17 +38,17 @@ test('applies an import at all replicas, including later ones and during a Redis
     'customer=acme,business\ncustomer=globex,5/day\n"customer=x,path=/a",4\ntwo=1,slow=2/day\n',
   );
   const load = (...args: string[]) =>
-    first.weir('override', 'import', 'shop', path, ...REASON, ...args);
+    first.weir('customer', 'import', 'shop', path, ...REASON, ...args);
   expect(await load('--dry-run')).toEqual([
     0,
-    '4 limits: 4 new, 0 changed, 0 unchanged, 0 removed',
+    '4 rows: 4 new, 0 changed, 0 unchanged, 0 removed',
     '  customer=acme: no record → plan business',
     '  customer=globex: no record → 5/day',
     '  customer=x,path=/a: no record → 4',
     '  two=1: no record → slow=2/day',
     'nothing was changed',
   ]);
-  expect(await load()).toEqual([0, '4 limits: 4 new, 0 changed, 0 unchanged, 0 removed']);
+  expect(await load()).toEqual([0, '4 rows: 4 new, 0 changed, 0 unchanged, 0 removed']);
   await expect
     .poll(() => second.explain('customer=globex'))
     .toContain("customer's own limit: 5/day");
@@ -89,13 +89,13 @@ test('applies an import at all replicas, including later ones and during a Redis
   writeFileSync(path, 'customer=globex,6/day\n');
   expect(await load()).toEqual([
     0,
-    '1 limit: 0 new, 1 changed, 0 unchanged, 0 removed',
-    'kept 3 limits not in the file: use --replace to remove them',
+    '1 row: 0 new, 1 changed, 0 unchanged, 0 removed',
+    'kept 3 customers not in the file: use --replace to remove them',
   ]);
   expect(await load('--replace')).toEqual([
     0,
     expect.stringContaining('two=1 is still rejected'),
-    '1 limit: 0 new, 0 changed, 1 unchanged, 3 removed',
+    '1 row: 0 new, 0 changed, 1 unchanged, 3 removed',
     '  customer=new: 7 → no record',
     '  customer=x,path=/a: 4 → no record',
     '  two=1: slow=2/day → no record',
@@ -108,7 +108,7 @@ test('applies an import at all replicas, including later ones and during a Redis
   const redo = await load('--replace', '--dry-run');
   expect(redo).toEqual([
     0,
-    '1 limit: 0 new, 0 changed, 1 unchanged, 0 removed',
+    '1 row: 0 new, 0 changed, 1 unchanged, 0 removed',
     'nothing was changed',
   ]);
   // Redis loses its data, as after a restart.
@@ -127,12 +127,13 @@ test('changes nothing if a table has errors, and reports each of them', {
   const path = writeTable(
     'customer=a,5/hour\ncustomer=b,gold\ncustom=c,5\ncustomer=d,5/hr/x\ntwo=1,9/month\ncustomer=e,5\n',
   );
-  expect(await weir('override', 'import', 'shop', path, ...REASON)).toEqual([
+  expect(await weir('customer', 'import', 'shop', path, ...REASON)).toEqual([
     1,
     `${path}, row 1: '5/hour' matches none of the limits of this descriptor: 1/day (and 1 more row: 4)`,
     `${path}, row 2: unknown plan 'gold': expected one of business`,
     `${path}, row 3: 'custom=c' has no limit in the domain 'shop'`,
     `${path}, row 5: '9/month' matches none of the limits of this descriptor: quick=5/minute, slow=1/day`,
+    expect.stringContaining('to map a value to a plan, use --plan'),
     'weir: nothing was changed',
   ]);
   expect(await weir('override', 'list', '--standing', 'shop')).toEqual([
@@ -175,23 +176,19 @@ test('keeps customer limits under a rule override, and reports a removed plan', 
 test('reports that Redis is required, and rejects invalid arguments', async () => {
   const { weir } = await startAdminReplica({ files: FILES });
   const path = writeTable('customer=a,5\n');
-  expect(await weir('override', 'import', 'shop', path, ...REASON)).toEqual([
+  expect(await weir('customer', 'import', 'shop', path, ...REASON)).toEqual([
     1,
     'weir: customer limits require Redis, which is not configured: set REDIS_URL, or set the limits in a limits file instead',
   ]);
   const misused = [
     ['import', 'shop', ...REASON],
     ['import', 'shop', path],
-    ['set', '--standing', 'shop', 'a=1', ...REASON],
-    ['set', '--standing', 'shop', '--limit', '5', ...REASON],
-    ['clear', '--standing', 'shop', '=1', ...REASON],
+    ['delete', 'shop', '=1', ...REASON],
   ];
-  const results = await Promise.all(misused.map((args) => weir('override', ...args)));
+  const results = await Promise.all(misused.map((args) => weir('customer', ...args)));
   expect(results.map(([code, text]) => [code, text])).toEqual([
     [2, "weir: missing required argument 'file'"],
     [2, "weir: required option '--reason <text>' not specified"],
-    [2, 'weir: --standing requires --limit, such as 5000/hour or a plan name'],
-    [2, "weir: --standing requires a descriptor, such as 'customer=acme'"],
     [2, "weir: invalid descriptor '=1': use key=value,key=value"],
   ]);
 });
@@ -213,6 +210,6 @@ test('lists a formula as text, in a form that can be imported again', {
   );
   const [, line = ''] = await weir('override', 'list', '--standing', 'shop');
   expect(line).toBe('"customer=;=1+1",5/day');
-  const [, summary] = await weir('override', 'import', 'shop', writeTable(line), ...REASON);
-  expect(summary).toBe('1 limit: 0 new, 0 changed, 1 unchanged, 0 removed');
+  const [, summary] = await weir('customer', 'import', 'shop', writeTable(line), ...REASON);
+  expect(summary).toBe('1 row: 0 new, 0 changed, 1 unchanged, 0 removed');
 });

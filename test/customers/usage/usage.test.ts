@@ -166,7 +166,7 @@ describeWithRedisClock('in Redis', (faketime) => {
     const second = await startUsageReplica(MONTHLY, { redisPort });
     const table = join(first.directory, '.customers.csv');
     writeFileSync(table, 'descriptor,limit\ncustomer=acme,pro starts_on 10\n');
-    const [code] = await first.weir('override', 'import', 'shop', table, '--reason', 'signed');
+    const [code] = await first.weir('customer', 'import', 'shop', table, '--reason', 'signed');
     expect(code).toBe(0);
     await first.weir(
       ...'override set shop customer=bits --limit 7 --for 1h --reason trial'.split(' '),

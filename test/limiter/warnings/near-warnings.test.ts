@@ -189,7 +189,7 @@ test('two replicas with Redis record every warning once', { tags: 'slow' }, asyn
   expect(await countHeaders('plan=x', [25])).toBe(0);
   const table = join(a.directory, '.plans.csv');
   writeFileSync(table, 'plan=x,small\n');
-  const [code] = await a.weir('override', 'import', 'near', table, '--reason', 'downgrade');
+  const [code] = await a.weir('customer', 'import', 'near', table, '--reason', 'downgrade');
   expect(code).toBe(0);
   for (const { explain } of [a, b]) {
     await until(
