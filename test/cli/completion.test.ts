@@ -17,7 +17,7 @@ COMP_WORDS=(weir "$@"); COMP_CWORD=$#; _weir; printf '%s\\n' "\${COMPREPLY[@]}"`
 test('completes commands, subcommands and the options that apply to them', { tags: 'slow' }, () => {
   expect(complete('ex')).toEqual(['explain']);
   expect(complete('counter', 're')).toEqual(['reset']);
-  expect(complete('override', 'set', '--st')).toEqual(['--standing']);
+  expect(complete('override', 'set', '--sc')).toEqual(['--scale']);
   expect(complete('top', '--ser')).toEqual(['--server']);
   expect(complete('counter', 'credit', 'shop', '--hi')).toEqual(['--hits']);
   expect(complete('counter', 'get', 'shop', '--hi')).toEqual(['']);

@@ -15,8 +15,7 @@ const RESPONSES: Readonly<Record<string, object>> = {
   ClearOverrides: { cleared: [{ mode: 'open' }] },
   GetCounters: { counters: [{}, { unknown: 'away', isTrial: true }] },
   CreditCounters: { effects: [] },
-  SetStandingLimits: { added: 0 },
-  ListStandingLimits: { limits: [] },
+  DeleteCustomer: { effects: [] },
   Tail: { decisions: [{}, { counters: [{}, { allows: '1/day', unknown: 'store' }] }], leftOut: 1 },
 };
 
@@ -48,13 +47,9 @@ test('shows the fields that are present', async () => {
   expect((await run('override', 'clear', 'd', ...reason))[1]).toContain('cleared: : open');
   expect((await run('counter', 'get', 'd', 'a=1')).join('\n')).toContain('away');
   expect(await run('counter', 'reset', 'd', 'a=1', ...reason)).toEqual(['0']);
-  expect(await run('override', 'list', '--standing', 'd')).toEqual([
-    '0',
-    'no customer limits: the limits files apply',
-  ]);
-  expect(await run('override', 'clear', '--standing', 'd', 'a=1', ...reason)).toEqual([
+  expect(await run('customer', 'delete', 'd', 'a=1', ...reason)).toEqual([
     '1',
-    "weir: nothing to clear: 'a=1' has no customer limit",
+    "weir: nothing to delete: 'a=1' has no record",
   ]);
 });
 

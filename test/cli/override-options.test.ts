@@ -87,7 +87,7 @@ test.each([
 test.each([
   ['override', 'missing command: expected one of list, set, clear'],
   ['override lsit', "unknown command 'lsit' (Did you mean list?)"],
-  ['override list a b', 'a descriptor requires --standing'],
+  ['override list a b', "too many arguments for 'list'"],
   ['override set --mode open --reason x', "missing required argument 'domain'"],
   ['override set a --reason x', 'specify exactly one of --limit, --scale and --mode'],
   ['override set a --mode open --limit 5 --reason x', 'specify exactly one of --limit'],
@@ -101,14 +101,6 @@ test.each([
   ['override clear a --force --reason x', "unknown option '--force'"],
   ['override set a --mode open --all --reason x', "unknown option '--all'"],
   ['override clear a --for 1h --reason x', "unknown option '--for'"],
-  [
-    'override set a b=c --standing --limit 5 --for 1h --reason x',
-    '--for cannot be used with --standing',
-  ],
-  [
-    'override clear a b=c --standing --limit 5 --reason x',
-    '--limit cannot be used with --standing',
-  ],
   [
     'override set a b --limit 5 --limit=6 --reason x',
     "--limit accepts one value, but got '5' and '6'",

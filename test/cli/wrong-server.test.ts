@@ -8,7 +8,7 @@ import { weirAsync } from './run-weir.ts';
 
 const CHANGES = [
   'override set shop --mode open --reason r',
-  'override set shop a=1 --standing --limit 5 --reason r',
+  'customer set shop a=1 --limit 5 --reason r',
   'override clear shop --reason r',
   'counter reset shop a=1 --reason r',
   'customer import shop - --reason r',

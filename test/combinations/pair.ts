@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
+import { parseLimitCell } from '../../src/customers/records/customer-change.ts';
 import { until } from '../support/waiting.ts';
 import {
   type CustomerLimit,
@@ -87,17 +88,13 @@ export class ReplicaPair {
       forgiven.push(...listForgiven(reply, target.entries ?? []));
     }
     // The earlier records are removed first, because an update keeps the fields that it does not name.
-    for (const [records, format] of [
-      [before.customers, () => ''],
-      [customers, formatCustomerLimit],
-    ] as const) {
-      if (records[0] === undefined) continue;
-      const limits = records.map(
-        (record) => [formatEntries(record.entries), format(record)] as const,
-      );
-      const reply = await this.#setCustomerLimits(index, domain, new Map(limits));
-      // Only a change of a single record forgives hits.
-      forgiven.push(...listForgiven(reply, records[0].entries));
+    const changes = [
+      ...before.customers.map(({ entries }) => [entries, ''] as const),
+      ...customers.map((record) => [record.entries, formatCustomerLimit(record)] as const),
+    ];
+    for (const [entries, limit] of changes) {
+      const reply = await this.#setCustomerLimit(index, domain, formatEntries(entries), limit);
+      forgiven.push(...listForgiven(reply, entries));
     }
     return forgiven;
   }
@@ -107,11 +104,7 @@ export class ReplicaPair {
     this.#probeVersion += 1;
     const [domain, limit] = [PROBE.domain, String(this.#probeVersion)];
     await this.#setOverride(index, { target: { domain, entries: VIA_OVERRIDE }, limit });
-    await this.#setCustomerLimits(
-      index,
-      domain,
-      new Map([[formatEntries(VIA_CUSTOMER_LIMIT), limit]]),
-    );
+    await this.#setCustomerLimit(index, domain, formatEntries(VIA_CUSTOMER_LIMIT), limit);
   }
 
   /** Resolves when both replicas have all published changes and can read counters. */
@@ -142,16 +135,19 @@ export class ReplicaPair {
     return this.#repeatIfUnavailable(() => this.replica(index).admin('SetOverride', request));
   }
 
-  async #setCustomerLimits(
+  /** '' removes the record. */
+  #setCustomerLimit(
     index: 0 | 1,
     domain: string,
-    byDescriptor: ReadonlyMap<string, string>,
+    descriptor: string,
+    limit: string,
   ): Promise<unknown> {
-    const limits = [...byDescriptor].map(([descriptor, limit]) => ({ descriptor, limit }));
-    const reply = await this.#write(index, 'SetStandingLimits', { domain, limits });
-    const { faults } = reply as { faults: unknown[] };
-    if (faults.length > 0) throw new Error(`invalid customer limits: ${JSON.stringify(faults)}`);
-    return reply;
+    if (limit === '') return this.#write(index, 'DeleteCustomer', { domain, descriptor });
+    return this.#write(index, 'UpdateCustomer', {
+      domain,
+      descriptor,
+      change: parseLimitCell(limit),
+    });
   }
 
   #write(index: 0 | 1, method: string, request: object): Promise<unknown> {

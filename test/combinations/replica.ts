@@ -130,7 +130,8 @@ export class Replica {
 
   /** Calls a method of the admin API. Throws an HttpError unless the status is 200. */
   admin(method: string, body: object): Promise<unknown> {
-    return this.#fetchJson(this.#ports.admin, `/weir.admin.v1.AdminService/${method}`, body);
+    const service = method.endsWith('Customer') ? 'CustomerService' : 'AdminService';
+    return this.#fetchJson(this.#ports.admin, `/weir.admin.v1.${service}/${method}`, body);
   }
 
   /** Returns what `weir counter get` shows. */

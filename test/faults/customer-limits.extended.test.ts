@@ -61,7 +61,7 @@ for (const version of IS_FULL ? (['redis', 'redis8', 'valkey'] as const) : (['re
       );
       await redis.config('SET', 'maxmemory', 0);
       await until(
-        () => replica.weir('override', 'list', '--standing', 'shop', 'user=last'),
+        () => replica.weir('customer', 'list', 'shop', '--search', 'user=last'),
         ([code]) => code === 0,
       );
       expect(await listRecords(createStore(caller))).toEqual({ ...TABLE, 'user=last': '7' });

@@ -159,12 +159,12 @@ describe('several workers', () => {
   test('use customer limits when computing an override', async () => {
     const weir = (...args: string[]) => runAdminCli({ ADMIN_PORT: adminPort }, args);
     const target = ['shop', 'user=acme', '--reason', 'test'];
-    await weir('override', 'set', '--standing', ...target, '--limit', '5000');
+    await weir('customer', 'set', ...target, '--limit', '5000');
     await until(
       () => weir('override', 'set', ...target, '--scale', '2', '--dry-run'),
       (lines) => lines.join().includes('10000/year'),
     );
-    await weir('override', 'clear', '--standing', ...target);
+    await weir('customer', 'delete', ...target);
   });
 
   test('apply an override of every domain', async () => {

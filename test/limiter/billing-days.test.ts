@@ -97,15 +97,15 @@ test('the billing day of a customer limit takes precedence over the request', {
 }, async () => {
   const { port } = await startOwnRedis();
   const { ask, explain, weir, metrics } = await startMonthly(port);
-  const setCustomerLimit = (descriptor: string, limit: string) =>
-    weir('override', 'set', '--standing', 'ai', descriptor, '--limit', limit, ...REASON);
-  expect(await setCustomerLimit('customer=acme', 'starts_on 15')).toEqual([
+  const setCustomer = (descriptor: string, flags: string) =>
+    weir('customer', 'set', 'ai', descriptor, ...flags.split(' '), ...REASON);
+  expect(await setCustomer('customer=acme', '--billing-day 15')).toEqual([
     0,
-    'customer=acme: starts_on 15, until it is cleared',
+    'customer=acme: no record → billing day 15',
     expect.stringContaining('a new counter starts'),
   ]);
-  await setCustomerLimit('customer=globex', 'big starts_on 2026-03-15');
-  await setCustomerLimit('customer=initech', '1/month starts_on: 15');
+  await setCustomer('customer=globex', '--plan big --billing-day 2026-03-15');
+  await setCustomer('customer=initech', '--limit 1/month --billing-day 15');
   await until(
     () => explain('customer=initech', 'ai'),
     (text) => text.includes('starts on: 15'),
@@ -122,14 +122,18 @@ test('rejects a customer limit whose billing day cannot apply', { tags: 'slow' }
   const { port } = await startOwnRedis();
   const { weir } = await startMonthly(port);
   const invalid = [
-    ['customer=acme', 'starts_on 32', "invalid start day in 'starts_on 32': expected starts_on 15"],
-    ['day=x', '5/day starts_on 15', 'the limit has no starts_on: add starts_on: 1'],
-    ['firm=x', 'starts_on 15', 'a yearly limit needs a full date, such as 2026-03-15'],
-    ['customer=acme,billing_day=15', '5', "is counted as 'customer=acme': use that descriptor"],
-    ['customer=acme', 'small starts_on 15', "unknown plan 'small': expected one of big"],
+    ['customer=acme', '--billing-day 32', "invalid billing day '32'"],
+    ['day=x', '--limit 5/day --billing-day 15', 'the limit has no starts_on: add starts_on: 1'],
+    ['firm=x', '--billing-day 15', 'a yearly limit needs a full date, such as 2026-03-15'],
+    [
+      'customer=acme,billing_day=15',
+      '--limit 5',
+      "is counted as 'customer=acme': use that descriptor",
+    ],
+    ['customer=acme', '--plan small --billing-day 15', "unknown plan 'small': expected one of big"],
   ] as const;
-  const answers = invalid.map(([descriptor, limit]) =>
-    weir('override', 'set', '--standing', 'ai', descriptor, '--limit', limit, ...REASON),
+  const answers = invalid.map(([descriptor, flags]) =>
+    weir('customer', 'set', 'ai', descriptor, ...flags.split(' '), ...REASON),
   );
   const outputs = (await Promise.all(answers)).map((lines) => lines.join());
   expect(outputs).toEqual(invalid.map(([, , message]) => expect.stringContaining(message)));

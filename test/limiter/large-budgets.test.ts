@@ -47,7 +47,7 @@ test.each(['memory', 'Redis'])('%s: allows exactly ten billion hits', async (sto
   );
   if (redis === undefined) return;
   const setCustomerLimit = (descriptor: string, limit: string) =>
-    weir('override', 'set', '--standing', 'shop', descriptor, '--limit', limit, ...REASON);
+    weir('customer', 'set', 'shop', descriptor, '--limit', limit, ...REASON);
   expect((await setCustomerLimit('customer=c', '15000000000/month'))[0]).toBe(0);
   expect((await setCustomerLimit('several=a', 'slow=5000000000')).join()).toContain(
     "5000000000 exceeds this limit's maximum of 4294967295",

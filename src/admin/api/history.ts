@@ -17,7 +17,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 export type History = Pick<CustomerStore, 'appendHistory' | 'readHistory'> &
   Partial<Pick<CustomerStore, 'readUndo'>>;
 
-/** A request that changes more customers or overrides than this is recorded as one entry. */
+/** A request that changes more overrides or lockouts than this is recorded as one entry. */
 export const ENTRIES_PER_REQUEST_MAX = 10;
 const MEMORY_ENTRIES_MAX = 1000;
 /** Longer texts are cut, so that an entry always fits the store's maximum size. */

@@ -1,7 +1,7 @@
 /** Converts the value cells of a row to a customer update. An empty cell removes its field from the record. */
 
 import { OperationError } from '../../core/operation-error.ts';
-import { type CustomerChange, parseStandingLimit } from '../records/customer-change.ts';
+import { type CustomerChange, parseLimitCell } from '../records/customer-change.ts';
 import { expandUnlimited, isJsonRecord } from '../records/customer-record.ts';
 import { readAmount, readBlocked, TableError } from './cell-values.ts';
 import { readDatedValues, type ValueReaders } from './dated-cell.ts';
@@ -72,14 +72,14 @@ function splitLimits(cell: string): [name: string, amount: string][] {
   ]);
 }
 
-/** A `limit` cell has the syntax of `weir override set --standing`, so it can also hold a plan and a billing day. */
+/** A `limit` cell can also hold a plan and a billing day, as in `pro starts_on 15`. */
 function readLimitCell(
   cell: string,
   unit: string,
   { separator, dates, isUnlimitedPlan }: CellReaders,
 ): CustomerChange {
   try {
-    if (isJsonRecord(cell)) return parseStandingLimit(cell);
+    if (isJsonRecord(cell)) return parseLimitCell(cell);
     const [first = '', day] = cell.split(/(?:^| )starts_on:? +/);
     const nameEnd = first.indexOf('=') + 1;
     const value = first.slice(nameEnd).trim();
@@ -87,11 +87,11 @@ function readLimitCell(
     const amount =
       first.slice(0, nameEnd) +
       readAmount(isPlan ? value : expandUnlimited(value), unit, separator);
-    if (day === undefined) return parseStandingLimit(amount.trim() || cell);
+    if (day === undefined) return parseLimitCell(amount.trim() || cell);
     // The change keeps the day's time zone, which the syntax has no room for.
     const billingDay = dates.read(day);
     const text = `${amount} starts_on ${billingDay.replace(/T.*/, '')}`;
-    return { ...parseStandingLimit(text.trim()), billingDay };
+    return { ...parseLimitCell(text.trim()), billingDay };
   } catch (error) {
     throw error instanceof OperationError ? new TableError(error.message) : error;
   }

@@ -152,11 +152,11 @@ export function toCustomerRecord(customer: {
 }
 
 /**
- * Converts the `limit` text of `SetStandingLimits` to a change. Throws an OperationError if the text is invalid.
+ * Converts an import's `limit` cell to a change. Throws an OperationError if the text is invalid.
  * Setting a plan also removes the unnamed amounts, because they would take precedence over the plan. A caller can
  * therefore undo a limit of 0 by setting the plan again.
  */
-export function parseStandingLimit(text: string): CustomerChange {
+export function parseLimitCell(text: string): CustomerChange {
   const record = parseCustomerRecord(text);
   const isJson = isJsonRecord(text);
   if (record === null || (isJson && formatCustomerRecord(record) !== text)) {

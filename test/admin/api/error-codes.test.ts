@@ -38,11 +38,12 @@ test('invalid, missing and unsupported targets have different codes', async () =
     ['CreditCounters', credit({ domain: 'shop' }), invalid],
     ['CreditCounters', credit({ domain: 'shop', rule: 'other', entries: USER }), missing],
     ['GetTop', { domain: 'other' }, missing],
-    ['ListStandingLimits', { domain: 'shop' }, '400 failed_precondition'],
   ];
   for (const [method, body, expected] of cases) {
     expect(await call(url + method, body), `${method} ${JSON.stringify(body)}`).toBe(expected);
   }
+  const listing = `${url.replace('AdminService', 'CustomerService')}ListCustomers`;
+  expect(await call(listing, { domain: 'shop' })).toBe('400 failed_precondition');
   expect(await weir('override', 'clear', 'shop', '--reason', 'test')).toEqual([
     1,
     "weir: domain: 'shop' has no override",

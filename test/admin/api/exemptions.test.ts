@@ -105,9 +105,6 @@ describe.each(FORMS)('with $form', ({ form, body, cause, label }) => {
     const { weir, allowed } = await startReplica(buildLimits(body, ANONYMOUS), { redisPort });
     const change = async (...args: string[]) => (await weir(...args, '--reason', 'x')).join('\n');
     expect(await change('customer', 'set', 'shop', MASKED, '--limit', '1')).toContain(warning);
-    expect(await change('override', 'set', 'shop', MASKED, '--standing', '--limit', '3')).toContain(
-      warning,
-    );
     expect(await change('customer', 'block', 'shop', MASKED)).not.toContain(warning);
     expect(await allowed(REQUEST, 1)).toBe(0);
   });

@@ -1,6 +1,6 @@
 /** Each field of an admin API request is either honored or rejected. */
 import { expect, test } from 'vitest';
-import { runAdminCli, startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
 import { callMethod } from './call-method.ts';
 
 const FILES = {
@@ -44,25 +44,16 @@ test('a field that cannot be honored is rejected', { tags: 'slow' }, async () =>
   const target = { domain: 'shop' };
   const until = new Date(Date.now() + 5000).toISOString();
   const override = { target, mode: 'closed', until, by: 'ann', reason: 'test' };
-  const customer = { domain: 'shop', descriptor: 'user=ann' };
   const cases: [method: string, body: object, expected: RegExp][] = [
     ['SetOverride', { override, lasts: '60s' }, /^400 override\.until: /],
     ['Tail', { listener: 'a', target: { ...target, rule: 'slow' } }, /^400 target\.rule: /],
     ['Tail', { listener: 'a', target }, /^200 /],
     ['Tail', { listener: 'a', target }, /^200 /],
     ['Tail', { listener: 'a', target, only: 'over' }, /^400 listener: .*different filter/],
-    ['ListStandingLimits', { ...customer, domain: '' }, /^400 domain: /],
-    ['ListStandingLimits', { ...customer, pageToken: '1' }, /^400 pageToken: /],
   ];
   for (const [method, request, expected] of cases) {
     const { status, body } = await callMethod(url, method, request);
     expect(`${status} ${body.message}`).toMatch(expected);
   }
   expect(await check('user', 'ann')).toBe(200);
-});
-
-test('override set --standing rejects an empty limit instead of clearing the limit', async () => {
-  const args = ['override', 'set', '--standing', 'shop', 'user=ann', '--limit', '', ...REASON_ARGS];
-  const [code, message] = await runAdminCli({}, args);
-  expect([code, message]).toEqual([2, expect.stringContaining('requires --limit')]);
 });

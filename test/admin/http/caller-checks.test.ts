@@ -81,7 +81,7 @@ test('every method needs a token, and a read-only token cannot call one that cha
     if (status === 403 && code === 'permission_denied') denied.push(name);
     else expect(status).toBe(400);
   }
-  expect(denied).toEqual(['SetOverride', 'ClearOverrides', 'SetStandingLimits', 'CreditCounters']);
+  expect(denied).toEqual(['SetOverride', 'ClearOverrides', 'CreditCounters']);
 });
 
 test.each([

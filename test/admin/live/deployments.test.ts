@@ -49,16 +49,7 @@ test("a mode and a customer of one deployment are no problem of the other's", as
   const { gateway, own } = await startDeployments();
   const reason = ['--reason', 'test'];
   await own.weir('override', 'set', 'envoy-gateway', '--mode', 'open', ...reason);
-  await own.weir(
-    'override',
-    'set',
-    '--standing',
-    'envoy-gateway',
-    'user=ann',
-    '--limit',
-    '5',
-    ...reason,
-  );
+  await own.weir('customer', 'set', 'envoy-gateway', 'user=ann', '--limit', '5', ...reason);
   await expect
     .poll(async () => (await gateway.weir('override', 'list')).join())
     .toMatch(/open.*1 customer limit/);

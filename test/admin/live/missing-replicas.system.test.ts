@@ -36,7 +36,7 @@ test('replicas without ADMIN_PORT follow overrides, and only one that crashes is
 
   const admin = await startAdmin();
   await admin.weir('override', 'set', 'shop', 'user=eve', ...BLOCK);
-  await admin.weir('override', 'set', '--standing', 'shop', 'user=mal', ...BLOCK);
+  await admin.weir('customer', 'set', 'shop', 'user=mal', ...BLOCK);
   await until(
     () => Promise.all([crashing, leaving].flatMap(({ ask }) => [ask('eve'), ask('mal')])),
     (statuses) => statuses.every((status) => status === 429),

@@ -200,16 +200,15 @@ test('the ACL in docs/guides/redis.md is sufficient', { tags: 'slow' }, async ()
   const [first, second] = await Promise.all([start(), start()]);
   const reasonArgs = ['--reason', 'rights'];
   const set = await first.weir(
-    'override',
+    'customer',
     'set',
-    '--standing',
     'shop',
     'user=ann',
     '--limit',
     '5',
     ...reasonArgs,
   );
-  expect(set).toEqual([0, 'user=ann: 5, until it is cleared', 'user: 5/day instead of 2/day']);
+  expect(set).toEqual([0, 'user=ann: no record → 5', 'user: 5/day instead of 2/day']);
   await until(
     () => second.explain('user=ann'),
     (text) => text.includes('own limit: 5/day'),

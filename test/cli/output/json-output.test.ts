@@ -72,7 +72,6 @@ test('every command that accepts --json prints JSON', { tags: 'slow' }, async ()
   const readEvents = withEnv({ ...events, REDIS_URL: `127.0.0.1:${redis.port}` });
   const some = expect.anything();
   const unused = { counters: [{ used: 0 }] };
-  const bob = { descriptor: 'user=bob', limit: '7' };
   type Row = readonly [Runner, command: string, expected: object];
   const watching: readonly Row[] = [
     [admin, 'status', { replicas: [some] }],
@@ -103,11 +102,6 @@ test('every command that accepts --json prints JSON', { tags: 'slow' }, async ()
     [admin, `lockout lift shop --all ${REASON}`, { lifted: [], kept: [] }],
     [admin, 'override list', { overrides: [some] }],
     [admin, `override clear shop user=ann ${REASON}`, { cleared: [some] }],
-    [admin, 'override list --standing shop', { limits: [] }],
-    [admin, `override set --standing shop user=bob --limit 7 ${REASON} --dry-run`, { added: 1 }],
-    [admin, `override set --standing shop user=bob --limit 7 ${REASON}`, { added: 1 }],
-    [admin, 'override list --standing shop', { limits: [bob] }],
-    [admin, `override clear --standing shop user=bob ${REASON}`, { removed: 1 }],
     [admin, `customer set shop user=eve --limit 5 ${REASON}`, { after: { summary: '5' } }],
     [admin, `customer block shop user=eve ${REASON}`, { after: { blocked: true } }],
     [admin, `customer unblock shop user=eve ${REASON}`, { after: { blocked: false } }],

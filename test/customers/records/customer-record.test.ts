@@ -5,7 +5,7 @@ import { Unit } from '../../../src/core/rules/unit.ts';
 import {
   applyCustomerChange,
   type CustomerChange,
-  parseStandingLimit,
+  parseLimitCell,
 } from '../../../src/customers/records/customer-change.ts';
 import {
   type CustomerRecord,
@@ -39,7 +39,7 @@ function parse(text: string): CustomerRecord {
 
 function applyTexts(texts: readonly string[]): CustomerRecord {
   return texts.reduce(
-    (record, text) => applyCustomerChange(record, parseStandingLimit(text), RULES),
+    (record, text) => applyCustomerChange(record, parseLimitCell(text), RULES),
     parse(''),
   );
 }
@@ -85,7 +85,7 @@ test.each([
   [['{"blocked":true}', 'pro'], 'blocked, plan pro', [100, 20]],
   [['pro starts_on 15', '{"blocked":true}'], 'blocked', [null, null]],
   [['pro starts_on 15', 'monthly=25', ''], '', [null, null]],
-])('the standing limits %j leave the record "%s"', (texts, description, requests) => {
+])('the limit cells %j leave the record "%s"', (texts, description, requests) => {
   const record = applyTexts(texts);
   expect(describeCustomerRecord(record)).toBe(description);
   expect(RULES.map((rule) => resolveRecordRequests(record, rule))).toEqual(requests);
@@ -119,6 +119,6 @@ test.each<[CustomerChange, string]>([
   expect(() => applyCustomerChange(parse('pro'), change, RULES)).toThrow(message);
 });
 
-test('a standing limit with an unknown JSON field is rejected', () => {
-  expect(() => parseStandingLimit('{"plan":"pro","block":true}')).toThrow('invalid limit');
+test('a limit cell with an unknown JSON field is rejected', () => {
+  expect(() => parseLimitCell('{"plan":"pro","block":true}')).toThrow('invalid limit');
 });

@@ -62,30 +62,32 @@ test('applies an import at all replicas, including later ones and during a Redis
   const later = await start();
   expect(await later.explain('customer=acme')).toContain('override: 6/day');
 
-  const runWithStanding = (command: string, ...args: string[]) =>
-    first.weir('override', command, '--standing', 'shop', ...args);
-  expect(await runWithStanding('list', 'customer=acme')).toEqual([0, 'customer=acme,business']);
-  expect(await runWithStanding('clear', 'customer=acme', ...REASON)).toEqual([
+  const change = (command: string, ...args: string[]) =>
+    first.weir('customer', command, 'shop', ...args, ...REASON);
+  const listRecords = async () => (await first.weir('customer', 'export', 'shop')).slice(2);
+  expect(await change('delete', 'customer=acme')).toEqual([
     0,
-    'customer=acme: the limits file applies again',
+    'customer=acme: plan business → no record',
     'customer: 2/day instead of 6/day',
     'customer: the record alone gives 1/day instead of 3/day',
     expect.stringMatching(/^warning: customer=acme is still rejected .*2\/day by an override/),
   ]);
-  expect(await runWithStanding('set', 'customer=new', '--limit', '7', ...REASON)).toEqual([
+  expect(await change('set', 'customer=new', '--limit', '7')).toEqual([
     0,
-    'customer=new: 7, until it is cleared',
+    'customer=new: no record → 7',
     'customer: 14/day instead of 2/day',
     'customer: the record alone gives 7/day instead of 1/day',
   ]);
-  expect(await runWithStanding('clear', 'customer=acme', ...REASON)).toEqual([
+  expect(await change('delete', 'customer=acme')).toEqual([
     1,
-    "weir: nothing to clear: 'customer=acme' has no customer limit",
+    "weir: nothing to delete: 'customer=acme' has no record",
   ]);
-  await runWithStanding('set', 'member=m', '--limit', 'starts_on 15', ...REASON);
+  await change('set', 'member=m', '--billing-day', '15');
   // The descriptor may include the billing day, as requests do.
-  expect(await runWithStanding('list', 'member=m,since=3')).toEqual([0, 'member=m,starts_on 15']);
-  await runWithStanding('clear', 'member=m', ...REASON);
+  expect(await first.weir('customer', 'get', 'shop', 'member=m,since=3')).toContain(
+    'member=m: billing day 15',
+  );
+  await change('delete', 'member=m');
   writeFileSync(path, 'customer=globex,6/day\n');
   expect(await load()).toEqual([
     0,
@@ -101,7 +103,7 @@ test('applies an import at all replicas, including later ones and during a Redis
     '  two=1: slow=2/day → no record',
     expect.stringContaining('to undo: weir customer undo shop'),
   ]);
-  expect(await runWithStanding('list')).toEqual([0, 'customer=globex,6/day']);
+  expect(await listRecords()).toEqual(['customer=globex,,6/day,,no,']);
   for (const replica of [first, second, later]) {
     await expect.poll(() => replica.explain('customer=globex')).toContain('override: 12/day');
   }
@@ -113,7 +115,7 @@ test('applies an import at all replicas, including later ones and during a Redis
   ]);
   // Redis loses its data, as after a restart.
   await connect(redis.port).redis.flushall();
-  await expect.poll(() => runWithStanding('list')).toEqual([0, 'customer=globex,6/day']);
+  await expect.poll(listRecords).toEqual(['customer=globex,,6/day,,no,']);
   await redis.stop();
   expect((await second.explain('customer=globex')).includes('override: 12/day')).toBe(true);
   expect((await load())[0]).toBe(1);
@@ -136,10 +138,7 @@ test('changes nothing if a table has errors, and reports each of them', {
     expect.stringContaining('to map a value to a plan, use --plan'),
     'weir: nothing was changed',
   ]);
-  expect(await weir('override', 'list', '--standing', 'shop')).toEqual([
-    0,
-    'no customer limits: the limits files apply',
-  ]);
+  expect((await weir('customer', 'export', 'shop')).join()).not.toContain('customer=');
 });
 
 test('keeps customer limits under a rule override, and reports a removed plan', {
@@ -147,10 +146,8 @@ test('keeps customer limits under a rule override, and reports a removed plan', 
 }, async () => {
   const { port: redisPort } = await startOwnRedis();
   const { weir, explain, directory } = await startAdminReplica({ files: FILES, redisPort });
-  const setCustomerLimit = (customer: string, limit: string) =>
-    weir('override', 'set', '--standing', 'shop', customer, '--limit', limit, ...REASON);
-  await setCustomerLimit('customer=acme', '3');
-  await setCustomerLimit('customer=globex', 'business');
+  await weir('customer', 'set', 'shop', 'customer=acme', '--limit', '3', ...REASON);
+  await weir('customer', 'set', 'shop', 'customer=globex', '--plan', 'business', ...REASON);
   await expect.poll(() => explain('customer=acme')).toContain("customer's own limit: 3/day");
   const set = (target: string, ...args: string[]) =>
     weir('override', 'set', 'shop', target, ...args, ...REASON);
@@ -198,18 +195,15 @@ test('lists a formula as text, in a form that can be imported again', {
 }, async () => {
   const { port: redisPort } = await startOwnRedis();
   const { weir } = await startAdminReplica({ files: FILES, redisPort });
-  await weir(
-    'override',
-    'set',
+  await weir('customer', 'set', 'shop', 'customer=;=1+1', '--limit', '5/day', ...REASON);
+  const [, ...lines] = await weir('customer', 'export', 'shop');
+  expect(lines[1]).toBe('"customer=;=1+1",,5/day,,no,');
+  const [, summary] = await weir(
+    'customer',
+    'import',
     'shop',
-    'customer=;=1+1',
-    '--limit',
-    '5/day',
-    '--standing',
+    writeTable(lines.join('\n')),
     ...REASON,
   );
-  const [, line = ''] = await weir('override', 'list', '--standing', 'shop');
-  expect(line).toBe('"customer=;=1+1",5/day');
-  const [, summary] = await weir('customer', 'import', 'shop', writeTable(line), ...REASON);
   expect(summary).toBe('1 row: 0 new, 0 changed, 1 unchanged, 0 removed');
 });

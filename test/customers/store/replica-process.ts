@@ -52,9 +52,8 @@ export async function startCustomerReplica({ env, ...options }: ServiceOptions) 
     /** '' removes the limit. */
     set: (descriptor: string, limit: string) =>
       change(
-        'override',
-        ...(limit === '' ? ['clear'] : ['set', '--limit', limit]),
-        '--standing',
+        'customer',
+        ...(limit === '' ? ['delete'] : ['set', '--limit', limit]),
         'shop',
         descriptor,
       ),

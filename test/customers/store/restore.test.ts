@@ -18,9 +18,9 @@ async function startTwoReplicas() {
   const replicas = await Promise.all([start(), start()]);
   const { redis } = connect(redisPort);
   const set = (user: string, limit: string) => {
-    const target = ['--standing', 'shop', `user=${user}`, '--reason', 'test'];
-    const args = limit === '' ? ['clear'] : ['set', '--limit', limit];
-    return replicas[0].weir('override', ...args, ...target);
+    const target = ['shop', `user=${user}`, '--reason', 'test'];
+    const args = limit === '' ? ['delete'] : ['set', '--limit', limit];
+    return replicas[0].weir('customer', ...args, ...target);
   };
   /** Waits until both replicas and Redis have these limits. */
   const awaitLimits = async (limits: Readonly<Record<string, string>>) => {

@@ -23,12 +23,6 @@ const ADMIN_BODIES: Readonly<Record<string, JsonObject>> = {
   ListOverrides: { domain: 'fuzz' },
   SetOverride: { override: { target, scale: 2, ...author }, lasts: '60s' },
   ClearOverrides: { target, ...author },
-  SetStandingLimits: {
-    domain: 'fuzz',
-    limits: [{ descriptor: 'user=ann', limit: '5' }],
-    ...author,
-  },
-  ListStandingLimits: { domain: 'fuzz', descriptor: 'user=ann' },
   ListLimits: {},
   GetCounters: { target },
   CreditCounters: { target, hits: 1, ...author },

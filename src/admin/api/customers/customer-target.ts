@@ -35,8 +35,6 @@ import type { AdminContext } from '../context.ts';
 
 const DESCRIPTOR_LENGTH_MAX = 1000;
 export const RECORD_LENGTH_MAX = 1000;
-/** Applies only to domains that no limits file defines. Redis stores the domain name with every record. */
-const DOMAIN_LENGTH_MAX = 1024;
 
 export interface CustomerTarget {
   /** In canonical form, and without the entry that supplies the billing day (`starts_on`). */
@@ -64,11 +62,6 @@ export function requireDomain(ruleSource: AdminContext['ruleSource'], domain: st
   if (rules !== undefined) return rules;
   if (domain === '') throw createInvalidError('domain: is required');
   throw createNotFoundError(`domain: no active limits file defines '${domain}'`);
-}
-
-export function checkDomainName(domain: string): void {
-  if (domain.length > DOMAIN_LENGTH_MAX)
-    throw createInvalidError(`domain: is longer than ${DOMAIN_LENGTH_MAX} characters`);
 }
 
 export function resolveCustomer(domain: DomainRules | undefined, text: string): CustomerTarget {

@@ -22,7 +22,6 @@ import type {
 } from '../../../customers/store/customer-store.ts';
 import type { ImportRow } from '../../../gen/weir/admin/v1/customer_pb.ts';
 import { nextTurn } from '../../../runtime/pacer.ts';
-import { CUSTOMERS_PER_TURN } from './apply-changes.ts';
 import {
   type CustomerTarget,
   changeRecordText,
@@ -32,6 +31,9 @@ import {
   resolveCustomer,
 } from './customer-target.ts';
 import type { NewerChanges } from './late-events.ts';
+
+/** Rows handled per event loop turn. With the longest descriptors, a turn takes a few milliseconds. */
+const ROWS_PER_TURN = 10;
 
 export interface MergedRow {
   readonly row: number;
@@ -193,7 +195,7 @@ async function mapRows<Row extends { readonly row: number }, Result>(
       if (!(error instanceof OperationError)) throw error;
       errors.push({ row: row.row, text: error.message });
     }
-    if ((index + 1) % CUSTOMERS_PER_TURN === 0) await nextTurn();
+    if ((index + 1) % ROWS_PER_TURN === 0) await nextTurn();
   }
   return results;
 }

@@ -1,6 +1,8 @@
 /** A replica with its own Redis, and the calls of a billing system in any domain. */
 import type { JsonObject } from '@bufbuild/protobuf';
 import { onTestFinished, vi } from 'vitest';
+import { buildImportNote } from '../../../../src/admin/api/customers/describe-change.ts';
+import type { RecordChange } from '../../../../src/customers/store/customer-store.ts';
 import { connect } from '../../../customers/store/connect.ts';
 import { createStore, setRecords, type Table } from '../../../customers/store/fixture.ts';
 import { startOwnRedis } from '../../../support/admin-replica.ts';
@@ -64,9 +66,10 @@ export async function startBilling(limits = [SHOP], env: Record<string, string> 
       get: (descriptor = ACME) => read('GetCustomer', { descriptor }),
       set: (descriptor: string, change: object, request: object = {}) =>
         write('UpdateCustomer', { descriptor, change, ...request }),
-      setStanding: (table: Table, request: object = {}) => {
-        const rows = Object.entries(table).map(([descriptor, limit]) => ({ descriptor, limit }));
-        return write('SetStandingLimits', { limits: rows, ...request });
+      /** Changes each customer with a request of its own. */
+      setEach: async (changes: Rows): Promise<void> => {
+        for (const [descriptor, change] of Object.entries(changes))
+          await write('UpdateCustomer', { descriptor, change });
       },
       load: async (changes: Rows, requests: ImportRequests = {}): Promise<Reply> => {
         const { importId } = await stage(changes, requests);
@@ -87,6 +90,12 @@ export async function startBilling(limits = [SHOP], env: Record<string, string> 
         return replica.call('SetOverride', { override, lasts: '3600s' });
       },
       send: async (request: string) => (await replica.json(formatRequest(domain, request))).status,
+      /** Adds the history entry of a request with many changes and no undo data, as releases before 0.18.0 wrote it. */
+      storeBulkEntry: (changed: number, sample: readonly RecordChange[]) => {
+        const counts = { added: 0, changed, unchanged: 0, removed: 0 };
+        const note = buildImportNote({ domain, ...AUTHOR }, counts, sample);
+        return createStore(connect(redisPort).caller).appendHistory(note);
+      },
       /** Stores records without validation, as an earlier release or earlier limits could have. */
       store: (table: Table) => setRecords(createStore(connect(redisPort).caller), table, domain),
     };

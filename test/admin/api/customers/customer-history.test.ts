@@ -28,10 +28,10 @@ test("a customer's history has its own part of each bulk change", { tags: 'slow'
     await domain.load({ [PATH]: { blocked: true }, [ACME]: { blocked: true } });
   }
   await shop.load({ 'customer=acme2': PRO, 'customer=bob,path=customer=acme': five });
-  // One request changes the customer 11 times.
-  const days = [1, 2, 3, 4, 5, 6, 7, 8, 9].map((day) => `starts_on ${day}`);
-  const limits = ['pro', '', ...days].map((limit) => ({ descriptor: ACME, limit }));
-  await shop.write('SetStandingLimits', { limits });
+  await shop.storeBulkEntry(2, [
+    { descriptor: ACME, before: '{"blocked":true}', after: 'pro' },
+    { descriptor: ACME, before: 'pro', after: 'starts_on 9' },
+  ]);
   await shop.inDomain('*').override(ACME, { scale: 2 });
 
   const expected = [
@@ -53,16 +53,8 @@ test("a customer's history has its own part of each bulk change", { tags: 'slow'
   expect(await shop.inDomain('typo').history()).toEqual([]);
 });
 
-test('up to 10 changes get an entry each, and a page skips the imports of other customers', {
-  tags: 'slow',
-}, async () => {
+test('a page skips the imports of other customers', { tags: 'slow' }, async () => {
   const shop = await startBilling();
-  await shop.setStanding({ ...listCustomers(10, 'pro'), [ACME]: '' });
-  expect(await shop.history()).toHaveLength(10);
-  await shop.setStanding(listCustomers(11, '5'));
-  expect(await shop.history('', { pageSize: 1 })).toMatchObject([
-    { action: IMPORTED, after: '1 added, 10 changed, 0 unchanged, 0 removed', undoId: '' },
-  ]);
   await shop.set(ACME, PRO);
   await shop.load({ ...listCustomers(120, { billingDay: '2' }), [ACME]: { billingDay: '2' } });
   await shop.set(ACME, { blocked: true });
@@ -79,7 +71,7 @@ test('up to 10 changes get an entry each, and a page skips the imports of other 
     nextPageToken: '',
   });
   // Only an import has undo data, so another large change appears in every customer's history.
-  await shop.setStanding(listCustomers(120, '6'));
+  await shop.storeBulkEntry(120, []);
   expect(await shop.history('customer=nobody')).toMatchObject([{ counts: { changed: 120 } }]);
 });
 

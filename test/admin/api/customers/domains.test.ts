@@ -53,7 +53,6 @@ test('a record, its usage, its overrides and its history belong to one domain', 
   const { customers } = await all.read('ListCustomers', { search: 'acme' });
   expect(customers.map(({ domain }) => domain).sort()).toEqual(['search', 'shop']);
   expect(await search.read('GetCustomerSummary')).toMatchObject({ customers: 1, blocked: 0 });
-  expect(await search.read('ListStandingLimits')).toMatchObject({ limits: [{ limit: 'team' }] });
   expect([(await search.history()).length, (await all.history()).length]).toEqual([1, 4]);
 
   await search.write('DeleteCustomer', { descriptor: ACME });
@@ -85,7 +84,7 @@ test("a webhook is ordered, deduplicated and dated within its domain and that do
 test('an import and its undo neither change nor count the records of another domain', async () => {
   const { shop, search } = await start();
   await shop.set(BOB, PRO, { eventTime: inDays(-2) });
-  await search.setStanding({ [ACME]: 'team', [BOB]: 'team' });
+  await search.setEach({ [ACME]: { plan: 'team' }, [BOB]: { plan: 'team' } });
   const others = await search.list();
   const invalid = await search.stage({ [ACME]: { plan: 'gold' } });
 
@@ -125,7 +124,6 @@ test('the records of a domain without a limits file can be read and removed, but
   expect(await gone.read('GetCustomerSummary')).toMatchObject({ orphaned: 3, definedPlans: [] });
   for (const reply of [
     await gone.set(ACME, { blocked: true }),
-    await gone.setStanding({ [ACME]: '', [BOB]: 'pro' }),
     await gone.write('BeginImport'),
     await shop.inDomain('typo').read('GetCustomerSummary'),
     await shop.inDomain('typo').read('ListCustomers'),
@@ -134,7 +132,7 @@ test('the records of a domain without a limits file can be read and removed, but
     expect(reply).toMatchObject({ code: 'not_found' });
 
   expect(await gone.write('DeleteCustomer', { descriptor: ACME })).toMatchObject({ effects: [] });
-  expect(await gone.setStanding({ [BOB]: '' })).toMatchObject({ removed: 1, effects: [] });
+  expect(await gone.set(BOB, { plan: '' })).toMatchObject({ before: PRO, effects: [] });
   await gone.set('customer=cy,path=/a', setLimit('', ''));
   expect(await gone.history(ACME)).toMatchObject([{ action: 'customer-deleted' }]);
   expect(await shop.inDomain('').list()).toEqual({ [ACME]: 'plan pro' });

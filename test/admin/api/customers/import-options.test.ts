@@ -15,7 +15,7 @@ test('a replacing import removes only what its scope and its maximums allow', {
   tags: 'slow',
 }, async () => {
   const shop = await startBilling();
-  await shop.setStanding({ ...listCustomers(4, 'pro'), 'member=m': '5' });
+  await shop.setEach({ ...listCustomers(4, PRO), 'member=m': setLimit('', 5) });
   await shop.set(EVE, { blocked: true });
   const rows = { 'customer=c0': PRO, 'customer=a': PRO };
   const naming = { ...rows, 'customer=a': { blocked: false } };
@@ -57,7 +57,7 @@ test('an import counts what it leaves alone, and shows 20 changes, removals firs
     acceptsDatedValues: true,
   });
   expect(await shop.load({}, { commit: { validateOnly: true } })).toMatchObject({ kept: 0 });
-  await shop.setStanding({ [ACME]: 'pro', [BOB]: 'pro', [EVE]: 'pro', 'customer=z*': 'pro' });
+  await shop.setEach({ [ACME]: PRO, [BOB]: PRO, [EVE]: PRO, 'customer=z*': PRO });
   const removal = { plan: '' };
   const rows = { ...listCustomers(25, PRO), [EVE]: removal, 'customer=z*': removal };
   const { importId, warnings } = await shop.stage(rows);
@@ -174,10 +174,11 @@ test('an undo skips later changes, names 20 of them, and can itself be undone', 
   tags: 'slow',
 }, async () => {
   const shop = await startBilling();
-  await shop.setStanding({ [ACME]: '5', [BOB]: '5', [EVE]: '5' });
+  const five = setLimit('', 5);
+  await shop.setEach({ [ACME]: five, [BOB]: five, [EVE]: five });
   const rows = { ...listCustomers(22, PRO), [ACME]: PRO, [BOB]: { clearLimits: true } };
   const { undoId } = await shop.load(rows, { begin: REPLACE });
-  await shop.setStanding({ ...listCustomers(21, '7'), [BOB]: '5' });
+  await shop.setEach({ ...listCustomers(21, setLimit('', 7)), [BOB]: five });
   const before = await shop.list();
   const expected = {
     result: { counts: { added: 1, changed: 1, unchanged: 1, removed: 1 } },

@@ -160,10 +160,7 @@ test('lists, filters, searches and counts customers across pages', async () => {
     history: [{ action: 'customers-imported', before: '', after: 'plan pro, billing day 8' }],
   });
   expect(await shop.get('customer=other')).toMatchObject({ history: [] });
-  const limits = names
-    .slice(0, 11)
-    .map((name) => ({ descriptor: `customer=${name}`, limit: 'starts_on 31' }));
-  await shop.call('SetStandingLimits', { domain: 'shop', limits, ...AUTHOR });
+  await shop.update('customer=Firm7', { billingDay: '31' });
   expect(await shop.get('customer=Firm7')).toMatchObject({
     history: [{ before: 'plan pro, billing day 8', after: 'plan pro, billing day 31' }, {}],
   });

@@ -62,13 +62,7 @@ test('an event that leaves a new customer without a record deletes nothing, and 
 test('a late event does not revive a deleted customer, even after many other changes', async () => {
   const shop = await startShop({ redisPort: (await startOwnRedis()).port });
   await shop.call('DeleteCustomer', { ...TARGET, eventTime: formatTime(20) });
-  for (let batch = 0; batch < 25; batch += 1) {
-    const limits = Array.from({ length: 10 }, (_, index) => ({
-      descriptor: `customer=${batch}-${index}`,
-      limit: 'pro',
-    }));
-    await shop.call('SetStandingLimits', { domain: 'shop', limits, ...AUTHOR });
-  }
+  for (let n = 0; n < 250; n += 1) await shop.update(`customer=c${n}`, { plan: 'pro' });
   expect(await sendEvent(shop, 10, { plan: 'pro' })).toMatchObject({ skipped: true });
   expect(await shop.get('customer=acme')).toMatchObject({ hasRecord: false });
   await sendEvent(shop, 40, { plan: 'pro' });

@@ -62,7 +62,7 @@ test('a change names the part of the customer that it does not reach', async () 
     const others = effects.filter((text) => !/^\w+: /.test(text));
     expect.soft(others, `${descriptor} ${JSON.stringify(change)}`).toEqual(notes);
   }
-  expect((await shop.setStanding({ [TOKENS]: '7' })).effects).toContain(onlyTokens);
+  expect((await shop.set(TOKENS, { limits: [{ amount: '7' }] })).effects).toContain(onlyTokens);
   expect(await shop.get(TOKENS)).toMatchObject({ notes: [`inherits from ${ACME}: plan pro`] });
   expect(await plain.get(TOKENS)).toMatchObject({ notes: [], coveredCounters: [] });
 });

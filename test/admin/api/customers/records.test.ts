@@ -9,17 +9,11 @@ import { AUTHOR, SHOP, startShop } from './support.ts';
 const ACME = 'customer=acme';
 const NEW_COUNTER = 'a new counter starts, and usage so far no longer counts';
 
-test('an update changes only the fields that it names, through either method', {
+test('an update changes only the fields that it names', {
   tags: 'slow',
 }, async () => {
   const { port: redisPort } = await startOwnRedis();
   const [first, second] = await Promise.all([startShop({ redisPort }), startShop({ redisPort })]);
-  const setStanding = (limit: string) =>
-    first.call('SetStandingLimits', {
-      domain: 'shop',
-      limits: [{ descriptor: ACME, limit }],
-      ...AUTHOR,
-    });
   expect(await first.update(ACME, { plan: 'pro', billingDay: '15' }, true)).toEqual({
     after: expect.objectContaining({ summary: 'plan pro, billing day 15' }),
     effects: [
@@ -36,8 +30,8 @@ test('an update changes only the fields that it names, through either method', {
   await first.update(ACME, { plan: 'pro', billingDay: '15' });
   expect(await first.send(20, ACME)).toBe(200);
 
-  expect(await setStanding('monthly=25/month')).toMatchObject({
-    changed: 1,
+  const change = { limits: [{ name: 'monthly', amount: '25/month' }] };
+  expect(await first.update(ACME, change)).toMatchObject({
     effects: ['monthly: 25/month instead of 20/month'],
   });
   expect(await second.get(ACME)).toMatchObject({
@@ -57,12 +51,7 @@ test('an update changes only the fields that it names, through either method', {
   });
   expect([await second.send(6, ACME), await second.send(5, ACME)]).toEqual([429, 200]);
 
-  // What the released method lists, it also accepts.
-  const limit = '{"plan":"pro","limits":["monthly=25/month"],"billingDay":"15"}';
-  expect(await second.call('ListStandingLimits', { domain: 'shop' })).toMatchObject({
-    limits: [{ limit }],
-  });
-  expect(await setStanding(limit)).toMatchObject({ unchanged: 1, effects: [] });
+  expect(await first.update(ACME, change)).toMatchObject({ effects: [] });
   await second.update(ACME, { plan: '' });
   expect((await second.update(ACME, { plan: 'pro' })).effects).toContain(
     "monthly: the customer's own 25/month applies, not the plan's 20/month",
