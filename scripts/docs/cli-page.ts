@@ -40,8 +40,8 @@ const OVERRIDES_SECTION = `## Override details
 Each change sends all [overrides](../guides/operating.md#overrides) to every replica, so they are capped at 1,000 domains, 1,000 rule
 overrides, and 5,000 descriptor overrides within 1,500,000 characters of JSON.
 
-An override of the domain \`'*'\` counts once toward those maximums, and \`weir override list\` shows it once. \`--json\` repeats it for each
-domain, up to a total of 7,000. [Other deployments on the same Redis](../guides/redis.md#share-redis-between-deployments) list it under a
+An override of the domain \`'*'\` counts once toward those maximums, and \`weir override list\` shows it once.
+[Other deployments on the same Redis](../guides/redis.md#share-redis-between-deployments) list it under a
 name that starts with \`*@\`, and do not apply it. That name identifies your deployment by up to 8 of its domains, so the override lapses
 if you remove all of those.
 
