@@ -43,7 +43,9 @@ test('shows the fields that are present', async () => {
   expect(await run('top')).toEqual(
     expect.arrayContaining(['2 of 2 limits', expect.stringContaining('shadow mode')]),
   );
-  expect(await run('override', 'list')).toContain('3 customer limits: weir customer list DOMAIN');
+  expect(await run('override', 'list')).toContainEqual(
+    expect.stringContaining('2 times the limit'),
+  );
   expect((await run('override', 'clear', 'd', ...reason))[1]).toContain('cleared: : open');
   expect((await run('counter', 'get', 'd', 'a=1')).join('\n')).toContain('away');
   expect(await run('counter', 'reset', 'd', 'a=1', ...reason)).toEqual(['0']);

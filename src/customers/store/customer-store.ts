@@ -134,9 +134,6 @@ export interface ImportOptions {
 }
 
 export interface CustomerStore {
-  /** Returns the number of records in all domains. */
-  count(): Promise<number>;
-
   /** Returns the text of each descriptor, or '' if it has no record. */
   read(domain: string, descriptors: readonly string[]): Promise<string[]>;
 

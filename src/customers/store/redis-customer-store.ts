@@ -103,10 +103,6 @@ export class RedisCustomerStore implements CustomerStore {
     await this.#table.trimStream();
   }
 
-  async count(): Promise<number> {
-    return (await this.#readCopy()).records.count;
-  }
-
   async read(domain: string, descriptors: readonly string[]): Promise<string[]> {
     const { records } = await this.#readCopy();
     return findTexts(records, formatNames(domain, descriptors));

@@ -50,9 +50,8 @@ test("a mode and a customer of one deployment are no problem of the other's", as
   const reason = ['--reason', 'test'];
   await own.weir('override', 'set', 'envoy-gateway', '--mode', 'open', ...reason);
   await own.weir('customer', 'set', 'envoy-gateway', 'user=ann', '--limit', '5', ...reason);
-  await expect
-    .poll(async () => (await gateway.weir('override', 'list')).join())
-    .toMatch(/open.*1 customer limit/);
+  await expect.poll(async () => (await gateway.weir('override', 'list')).join()).toContain('open');
+  expect((await gateway.weir('customer', 'list', 'envoy-gateway')).join()).toContain('user=ann');
   await expect.poll(() => readStatus(own)).toContainEqual(expect.stringContaining('is open'));
   await expect.poll(() => readStatus(gateway)).toEqual(['0: 2 replicas, 1 rule set']);
 });

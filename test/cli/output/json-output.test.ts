@@ -168,17 +168,16 @@ test('during a Redis outage, counts are reported as unknown and the exit code is
     [admin, 'explain shop user=ann'],
     [noEnv, `explain --server ${server} shop user=ann`],
     [noEnv, `explain --server ${replica.debugAddress} shop user=ann`],
-    [admin, 'override list'],
   ];
   for (const [runner, command] of rows) {
     const text = await capture(runner, command);
     const json = await capture(runner, `${command} --json`);
     expect([text.code, json.code], command).toEqual([1, 1]);
     expect(text.stdout, command).toMatch(/unknown|not known/);
-    expect(JSON.stringify(JSON.parse(json.stdout)), command).not.toMatch(
-      /"(?:used|count|standing)":0/,
-    );
+    expect(JSON.stringify(JSON.parse(json.stdout)), command).not.toMatch(/"(?:used|count)":0/);
   }
+  // The overrides need no count.
+  expect(await capture(admin, 'override list')).toMatchObject({ code: 0 });
   const next = createLimitsDirectory(limits(6));
   const [diff, top] = await withTraffic(
     () => replica.check('user', 'eve'),

@@ -61,7 +61,7 @@ describe('updates', () => {
     expect(await listRecords(open())).toEqual(table);
     expect(await redis.hget(KEYS.records, 'shop\nuser=ünï😀')).toBe('0');
     expect(await open().read('shop', ['user', 'user=none'])).toEqual(['5', '']);
-    expect(await a.count()).toBe(4);
+    expect(await redis.hlen(KEYS.records)).toBe(4);
   });
 
   test('an update that loses a race is planned again from the new text', async () => {
@@ -109,7 +109,7 @@ describe('updates', () => {
       () => a.readHistory({ ...ALL, pageToken: '+' }),
     ])
       await expect(attempt()).rejects.toMatchObject({ code: 'invalid' });
-    expect(await a.count()).toBe(0);
+    expect(await listRecords(a)).toEqual({});
   });
 });
 
