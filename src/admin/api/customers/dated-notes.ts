@@ -3,8 +3,7 @@
 import { formatInstant } from '../../../core/rules/civil-month.ts';
 import type { Rule } from '../../../core/rules/rule.ts';
 import { quoteForShell } from '../../../core/visible-text.ts';
-import type { ChangeContext } from '../../../customers/records/change-record.ts';
-import { selectRules } from '../../../customers/records/change-record.ts';
+import { type ChangeContext, selectRules } from '../../../customers/records/change-record.ts';
 import {
   type DatedValue,
   formatDatedValue,
@@ -26,14 +25,14 @@ export function warnAboutEndedValues({ before, after, fields }: AppliedChange): 
     .flatMap((text) => (remaining.has(text) ? [] : `this ends '${text}'`));
 }
 
-/** Names the dated values that the change has ended, and those that still lie over a field that it has set. */
+/** Names the dated values that still lie over a field that the change has set. */
 export function describeDatedValues(change: AppliedChange, isConsole = false): string[] {
   const { before, after, fields } = change;
   const { dated = [] } = readRecord(after);
   const earlier = new Set(readRecord(before).dated?.map(formatDatedValue));
   const scheduled = fields.includes(SCHEDULED_PLAN) ? dated.find(isScheduledPlan) : undefined;
   const hasTwoPlans = dated.filter(({ kind }) => kind === 'plan').length > 1;
-  const staying = dated.flatMap((value) => {
+  return dated.flatMap((value) => {
     const text = formatDatedValue(value);
     const isPlan = value.kind === 'plan';
     const isOverScheduled =
@@ -45,7 +44,6 @@ export function describeDatedValues(change: AppliedChange, isConsole = false): s
     const name = isPlan ? (hasTwoPlans ? plan : 'plan') : value.name;
     return `'${text}' stays: to end it, ${isConsole ? 'choose Remove' : `use --cancel ${quoteForShell(name)}`}`;
   });
-  return [...warnAboutEndedValues(change), ...staying];
 }
 
 /** A top-up raises a limit, and is no balance. If it outlasts its period, the customer gets the amount again. */

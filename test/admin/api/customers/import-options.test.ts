@@ -54,7 +54,6 @@ test('an import counts what it leaves alone, and shows 20 changes, removals firs
     keys: ['customer', 'member', 'all', 'ip', 'path'],
     limitNames: ['burst', 'monthly'],
     plans: ['pro'],
-    acceptsDatedValues: true,
   });
   expect(await shop.load({}, { commit: { validateOnly: true } })).toMatchObject({ kept: 0 });
   await shop.setEach({ [ACME]: PRO, [BOB]: PRO, [EVE]: PRO, 'customer=z*': PRO });

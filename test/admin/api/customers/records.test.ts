@@ -154,11 +154,13 @@ test('finds the billing day that requests supply, and explains invalid changes',
   expect((await shop.update('member=m', { billingDay: '15' })).effects).toEqual([
     `member: ${NEW_COUNTER}, unless requests send 15 as their since`,
   ]);
-  // An API client may read only `effects`, and GetCustomer's `warnings`.
   const { effects, warnings } = await shop.update('customer=*@corp.example', { plan: 'pro' });
   expect(warnings).toEqual([expect.stringContaining('is not a pattern')]);
-  expect(effects.at(-1)).toBe(warnings[0]);
-  expect(await shop.get('customer=*@corp.example')).toMatchObject({ warnings });
+  expect(effects).not.toContain(warnings[0]);
+  expect(await shop.get('customer=*@corp.example')).toMatchObject({
+    matchWarnings: warnings,
+    warnings: [],
+  });
   const cases: [descriptor: string, change: object, message: string][] = [
     [ACME, {}, 'change: names no field'],
     ['=', { plan: 'pro' }, 'invalid descriptor'],

@@ -76,8 +76,8 @@ async function check(given: Case): Promise<void> {
     await (step.startsWith('weir ') ? change(step) : countAllowed(step, 1));
 
   const lines = await change(command);
-  const warnings = lines.filter((line) => WARNING.test(line) || line.includes('not a pattern'));
-  expect([...new Set(warnings.map((line) => line.replace(WARNING, '')))]).toEqual(
+  const warnings = lines.filter((line) => WARNING.test(line));
+  expect(warnings.map((line) => line.replace(WARNING, ''))).toEqual(
     warning === undefined ? [] : [expect.stringContaining(warning)],
   );
 
