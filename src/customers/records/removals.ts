@@ -17,7 +17,7 @@ const ACCESS_CHANGE_TEXTS = {
 export type AccessChange = keyof typeof ACCESS_CHANGE_TEXTS;
 export type AccessCounts = Partial<Record<AccessChange, number>>;
 
-/** Returns lines such as `unblocks 6 customers`. A replica before 0.17.0 sends no counts. */
+/** Returns lines such as `unblocks 6 customers`. */
 export function describeAccessChanges(counts: AccessCounts = {}): string[] {
   return Object.entries(ACCESS_CHANGE_TEXTS).flatMap(([change, text]) => {
     const count = counts[change as AccessChange] ?? 0;
