@@ -38,11 +38,10 @@ import type {
   VerdictResult,
 } from '../replica/replica.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
-import { chargeCheck, type DescriptorChecks, findDescriptorChecks } from './descriptor-checks.ts';
+import { type DescriptorChecks, findDescriptorChecks } from './descriptor-checks.ts';
 import { expandEntries } from './expand-names.ts';
-import type { CounterSources } from './inspect-counters.ts';
 import { decide, decideNextRequests } from './next-request.ts';
-import { type LockoutSources, readLockout } from './read-lockout.ts';
+import { type CounterSources, readCounter } from './read-counters.ts';
 import { ReadOnlyStore, Reads } from './read-only-store.ts';
 
 interface Found extends DescriptorChecks {
@@ -101,7 +100,7 @@ export async function explainDescriptor(
     record,
   };
   const read = (checks: readonly Check[]): Promise<(CounterState | null)[]> =>
-    Promise.all(checks.map((check) => readCount(check, deps)));
+    Promise.all(checks.map((check) => readState(check, deps)));
   const [counts, requestLimitCounts, { cause }] = await Promise.all([
     read(found.fromFile),
     read(found.areRequestLimitsIgnored ? [] : found.fromRequests),
@@ -300,16 +299,12 @@ const UNKNOWN_COUNT_PREFIX = 'not known, ';
 const LEASED_NOTE = 'leased to the replicas, see /leases';
 
 /** Returns null if the check has no counter. */
-async function readCount(check: Check, sources: LockoutSources): Promise<CounterState | null> {
+async function readState(check: Check, sources: CounterSources): Promise<CounterState | null> {
   if (check.key === '') return null;
-  if (check.limit.isLeased) return { check, failure: LEASED_NOTE };
-  const [countError, lockout] = await Promise.all([
-    chargeCheck(check, sources.store),
-    readLockout(check, sources),
-  ]);
-  const error = countError ?? lockout.error;
-  if (error !== null) return { check, failure: `${UNKNOWN_COUNT_PREFIX}${error}` };
-  return { check, failure: null, lockoutSeconds: Math.ceil(lockout.remainingMs / 1000) };
+  const { isLeased, error, lockoutRemainingMs = 0 } = await readCounter(check, sources);
+  if (error !== null)
+    return { check, failure: isLeased ? LEASED_NOTE : `${UNKNOWN_COUNT_PREFIX}${error}` };
+  return { check, failure: null, lockoutSeconds: Math.ceil(lockoutRemainingMs / 1000) };
 }
 
 function computeRemaining({ after, left, limit }: Check): number {

@@ -21,7 +21,7 @@ import { LeftoverMonitor } from './leftover-monitor.ts';
 const DOMAINS_PER_KIND_MAX = 20;
 
 export interface ProblemMonitorDependencies extends NoticeDependencies {
-  readonly replica: Pick<Replica, 'counters' | 'diagnose' | 'whyNotReady'>;
+  readonly replica: Pick<Replica, 'readCounters' | 'diagnose' | 'whyNotReady'>;
   readonly ruleSource: Pick<RuleSource, 'current' | 'problem'>;
   readonly replication: { readonly health: Pick<ReplicationHealth, 'messages'> };
   readonly telemetry: Pick<Telemetry, 'totals' | 'addProblemSource'>;

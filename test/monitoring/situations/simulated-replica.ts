@@ -83,7 +83,7 @@ export function createReplica(name: string, shared: Shared) {
         return shared.overrideSet;
       },
     },
-    replica: { diagnose, counters: async () => [], whyNotReady: () => null },
+    replica: { diagnose, readCounters: async () => [], whyNotReady: () => null },
     replication: { health: { messages: [] } },
     isServedElsewhere: async () => false,
     isShadowMode: false,

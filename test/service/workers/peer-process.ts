@@ -63,7 +63,7 @@ function handleCommand(command: WorkerCommand, socket: unknown): void {
 
 function respond({ id, method }: Extract<WorkerCommand, { kind: 'query' }>): void {
   if (method === 'counts') send({ kind: 'result', id, result: null });
-  else if (method === 'counters')
+  else if (method === 'readCounters')
     send({ kind: 'query-failed', id, text: 'no limit', code: 'not-found' });
   else send({ kind: 'query-failed', id, text: 'unsupported query' });
 }

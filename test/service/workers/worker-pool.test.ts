@@ -225,14 +225,14 @@ test("a worker's OperationError keeps its code, and a missing worker is unavaila
 }, async () => {
   const peer = await startServing('responsive');
   const { replica } = createPool(1, peer);
-  const query = { domain: 'shop', entries: [], limit: '', credit: 0 };
-  await expect(replica.counters(query)).rejects.toMatchObject({
+  const query = { domain: 'shop', entries: [], limit: '' };
+  await expect(replica.readCounters(query)).rejects.toMatchObject({
     code: 'not-found',
     message: 'no limit',
   });
   peer.worker.kill();
   await peer.ended;
-  await expect(replica.counters(query)).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(replica.readCounters(query)).rejects.toMatchObject({ code: 'unavailable' });
 });
 
 test('rejects a query if the worker fails, has exited or has too many pending', {

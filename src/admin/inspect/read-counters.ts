@@ -1,6 +1,6 @@
-/** Reads the counters of one descriptor, and credits them (subtracts hits), for `weir counter`. */
+/** Selects and reads the counters of one descriptor. change-counters.ts changes them. */
 
-import { createInvalidError, createNotFoundError } from '../../core/operation-error.ts';
+import { createNotFoundError } from '../../core/operation-error.ts';
 import { extractCostEntry } from '../../core/rules/cost-entry.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
 import { formatRuleLimit, getLimitFacts } from '../../core/rules/format-rule-limit.ts';
@@ -24,12 +24,10 @@ import type { RequestLimitLog } from '../../limiter/request-limits.ts';
 import { RULES_MISSING, type RuleSource } from '../../limiter/rule-source.ts';
 import type { UsageRecorder } from '../../limiter/usage/usage-recorder.ts';
 import { wallNow } from '../../runtime/clocks.ts';
-import type { CounterQuery, CounterReading } from '../replica/replica.ts';
+import type { CounterReading, CounterSelection } from '../replica/replica.ts';
 import { type DayInUse, resolveBillingDays } from './billing-days.ts';
 import { chargeCheck, findDescriptorChecks } from './descriptor-checks.ts';
-import { claimForgivable, withCounterLock } from './forgive-hits.ts';
-import { type LockoutSources, liftLockout, readLockout } from './read-lockout.ts';
-import { ReadOnlyStore, Reads } from './read-only-store.ts';
+import { type LockoutSources, readLockout } from './read-lockout.ts';
 
 /** A limit of 0 has no size to go by. */
 const SUGGESTED_HITS_AT_ZERO = 10;
@@ -44,13 +42,34 @@ export interface CounterSources extends LockoutSources, GlobalModes {
   readonly requestLimits: Pick<RequestLimitLog, 'find'>;
 }
 
+export interface ResolvedSelection extends CounterSelection {
+  readonly rules: DomainRules;
+  /** The descriptor with its billing day. */
+  readonly descriptor: Descriptor;
+}
+
+interface Visitor {
+  /** Hits are subtracted, so each counter is visited once, even if its limit does not apply at present. */
+  readonly isCredit?: boolean;
+  readonly visit: (check: Check) => Promise<CounterReading>;
+  /** Receives the selected limits that get no reading. */
+  readonly visitSkipped?: (check: Check) => Promise<unknown>;
+}
+
 /** Returns one reading for each limit. Throws an OperationError if there is no such limit. */
-export async function inspectCounters(
-  query: CounterQuery,
-  live: CounterSources,
+export async function readCounters(
+  selection: CounterSelection,
+  sources: CounterSources,
 ): Promise<readonly CounterReading[]> {
-  const { domain, entries, credit, isDryRun } = query;
-  const sources = isDryRun ? { ...live, store: new ReadOnlyStore(new Reads(live)) } : live;
+  const resolved = await resolveSelection(selection, sources);
+  return await visitCounters(resolved, sources, { visit: (check) => readCounter(check, sources) });
+}
+
+export async function resolveSelection(
+  selection: CounterSelection,
+  sources: CounterSources,
+): Promise<ResolvedSelection & { readonly inferred: readonly DayInUse[] }> {
+  const { domain, entries } = selection;
   const { current } = sources.rules;
   if (current === null) throw createNotFoundError(RULES_MISSING);
   const rules = current.domains.get(domain);
@@ -58,30 +77,24 @@ export async function inspectCounters(
     throw createNotFoundError(`domain: no active limits file defines '${domain}'`);
   const override = sources.overrides.find(domain);
   const requested = extractCostEntry(createDescriptor(entries));
-  const { descriptor, inferred } = await resolveBillingDays(
+  return {
+    ...selection,
     rules,
-    requested,
-    override,
-    sources.store,
-  );
-  if (credit > 0) checkBillingDayUnambiguous(inferred);
-  return await inspectDescriptor(query, rules, descriptor, sources);
+    ...(await resolveBillingDays(rules, requested, override, sources.store)),
+  };
 }
 
-/** Like `inspectCounters`, for a descriptor whose billing day is resolved. */
-export async function inspectDescriptor(
-  query: CounterQuery,
-  rules: DomainRules,
-  descriptor: Descriptor,
+/** Returns the visitor's reading of each selected limit. Throws an OperationError if there is no such limit. */
+export async function visitCounters(
+  { domain, entries, limit, lockouts = false, rules, descriptor }: ResolvedSelection,
   sources: CounterSources,
+  { isCredit = false, visit, visitSkipped }: Visitor,
 ): Promise<readonly CounterReading[]> {
-  const { domain, entries, limit, credit, billingCredit, lockouts, forgivesAbove, isDryRun } =
-    query;
   const override = sources.overrides.find(domain);
   const found = await findDescriptorChecks(rules, descriptor, override, sources.requestLimits);
   // While an override replaces a request-supplied limit, that limit's counter is not shown. It is still credited,
   // because the limit applies again when the override ends.
-  const fromRequests = found.areRequestLimitsIgnored && credit === 0 ? [] : found.fromRequests;
+  const fromRequests = found.areRequestLimitsIgnored && !isCredit ? [] : found.fromRequests;
   const counted = [...fromRequests, ...found.fromFile].filter(({ key }) => key !== '');
   const lookupFailureReadings =
     found.failure === null ? [] : [buildLookupFailureReading(found.failure)];
@@ -101,81 +114,44 @@ export async function inspectDescriptor(
   // A request-supplied limit can share its counter with a limit from the limits file. That counter must not be credited
   // twice.
   const distinct = selected
-    .filter(
-      (check) => credit === 0 || !selected.some((other) => sharesRequestCounter(check, other)),
-    )
-    .filter((check) => lockouts === undefined || !check.limit.isLeased);
-  const shouldLift = credit === Infinity || lockouts === 'lift';
+    .filter((check) => !isCredit || !selected.some((other) => sharesRequestCounter(check, other)))
+    .filter((check) => !lockouts || !check.limit.isLeased);
   const readings = await Promise.all(
-    distinct.map(async (check) => {
-      const creditCounter = (): Promise<CounterReading> =>
-        readAndCreditCounter(check, query, sources);
-      const needsLock = forgivesAbove !== undefined && !isDryRun;
-      // The counter is credited first. Otherwise a request could find it exhausted, and start a new lockout.
-      const reading = {
-        ...(await (needsLock ? withCounterLock(check, sources, creditCounter) : creditCounter())),
-        ...(found.blocked.size > 0 && { isCustomerBlocked: true }),
-        ...(found.blocked.has(check) && { isCoveredByBlock: true }),
-        ...findBillingDay(check, rules, descriptor),
-        ...(lockouts !== undefined && { isShadowMode: isShadowLockout(check, sources) }),
-      };
-      const billed = await creditBill(reading, check, billingCredit, sources);
-      return addLockout(billed, check, shouldLift, sources);
-    }),
+    distinct.map(async (check) => ({
+      ...(await visit(check)),
+      ...(found.blocked.size > 0 && { isCustomerBlocked: true }),
+      ...(found.blocked.has(check) && { isCoveredByBlock: true }),
+      ...findBillingDay(check, rules, descriptor),
+      ...(lockouts && { isShadowMode: isShadowLockout(check, sources) }),
+    })),
   );
-  // Limits that share a counter can have separate lockouts, for example if one is in shadow mode.
-  const skipped = selected.filter((check) => !distinct.includes(check));
-  if (shouldLift) await Promise.all(skipped.map((check) => liftLockout(check, sources)));
+  if (visitSkipped)
+    await Promise.all(selected.filter((check) => !distinct.includes(check)).map(visitSkipped));
   // If no counter could be read, the readings already report the outage.
   return readings.every(({ error }) => error !== null)
     ? readings
     : [...readings, ...lookupFailureReadings];
 }
 
-async function creditBill(
-  reading: CounterReading,
-  check: Check,
-  hits: number | undefined,
-  { billing }: CounterSources,
-): Promise<CounterReading> {
-  const keepsUsage = billing !== null && check.rule?.options.keptPeriods !== undefined;
-  if (hits === undefined || !keepsUsage || reading.error !== null) return reading;
-  const before = await billing.credit(check, hits);
-  if (before !== null) return { ...reading, billed: { before, after: Math.max(0, before - hits) } };
-  const error = 'the store failed, so the recorded usage was not lowered';
-  return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
+/** Reads the count and the lockout. Afterward, the check holds the counter's state unless the reading has an error. */
+export async function readCounter(check: Check, sources: CounterSources): Promise<CounterReading> {
+  return await addLockout(
+    await addNextQuota(await readCount(check, sources), check, sources),
+    check,
+    sources,
+  );
 }
 
-/** Adds the counter's lockout to its reading, and lifts the lockout if `shouldLift` is set. */
-async function addLockout(
+export async function addLockout(
   reading: CounterReading,
   check: Check,
-  shouldLift: boolean,
   sources: LockoutSources,
 ): Promise<CounterReading> {
   if (reading.error !== null) return reading;
   const { remainingMs: lockoutRemainingMs, error } = await readLockout(check, sources);
   if (error !== null)
     return { ...reading, error, isOutcomeUnknown: reading.after < reading.before };
-  const liftError = shouldLift ? await liftLockout(check, sources) : null;
-  const lockout = lockoutRemainingMs === 0 ? {} : { lockoutRemainingMs };
-  if (liftError === null)
-    return {
-      ...reading,
-      ...lockout,
-      ...(lockoutRemainingMs > 0 && { isLockoutLifted: shouldLift }),
-    };
-  const message = `cannot lift the lockout: ${liftError}`;
-  return { ...reading, ...lockout, error: message, isOutcomeUnknown: true };
-}
-
-function checkBillingDayUnambiguous(inferred: readonly DayInUse[]): void {
-  const ambiguous = inferred.find(({ days }) => days.length > 1);
-  if (ambiguous === undefined) return;
-  const days = ambiguous.days.map(formatStartDay).join(', ');
-  throw createInvalidError(
-    `the customer has usage under several billing days (${days}): add ${ambiguous.key}=DAY to the descriptor`,
-  );
+  return lockoutRemainingMs === 0 ? reading : { ...reading, lockoutRemainingMs };
 }
 
 /** Returns the billing day of the check's limit, from the customer's record or else from a descriptor entry. */
@@ -218,12 +194,7 @@ function listNames(rule: Rule): string[] {
   return [formatLimitName(rule), getListedPath(rule)];
 }
 
-async function readAndCreditCounter(
-  check: Check,
-  { credit: requested, forgivesAbove, isDryRun }: CounterQuery,
-  sources: CounterSources,
-): Promise<CounterReading> {
-  const { store, billing } = sources;
+export async function readCount(check: Check, sources: CounterSources): Promise<CounterReading> {
   const rule = check.rule as Rule;
   const { name, shadowMode: isShadowMode, limit, isFromRequest } = rule;
   const { window, capacity, isLeased } = limit;
@@ -257,26 +228,21 @@ async function readAndCreditCounter(
       isLeased,
       error: 'the limit is leased: see /leases on the debug port',
     };
-  const error = await chargeCheck(check, store);
+  const error = await chargeCheck(check, sources.store);
   if (error !== null) return { ...emptyReading, error };
   const { after: before, resetMs } = check;
   const suggestedLimit = suggestLimit(rule, before, limitFields.rejectedHits === 'possible');
-  const current = { ...limitFields, suggestedLimit, before, after: before, resetMs, error: null };
-  const credit =
-    forgivesAbove === undefined
-      ? requested
-      : await claimForgivable(check, forgivesAbove, billing, isDryRun);
-  if (credit === 0) return { ...current, resetMs: await readNextQuotaMs(check, sources) };
-  // Even an empty counter is announced, because a replica may remember a count from before a refund.
-  const [untilMs, { lengthMs }] = [wallNow() + Math.ceil(resetMs), window];
-  const reading = { ...current, creditedCounter: { key: check.key, untilMs, lengthMs } };
-  if (before === 0) return reading;
-  check.hits = Math.min(credit, before);
-  check.isRefund = true;
-  const refundError = await chargeCheck(check, store);
-  return refundError === null
-    ? { ...reading, after: check.after, resetMs: await readNextQuotaMs(check, sources) }
-    : { ...reading, error: refundError, isOutcomeUnknown: true };
+  return { ...limitFields, suggestedLimit, before, after: before, resetMs, error: null };
+}
+
+/** Sets `resetMs` to the time until some quota is available. */
+export async function addNextQuota(
+  reading: CounterReading,
+  check: Check,
+  sources: CounterSources,
+): Promise<CounterReading> {
+  if (reading.error !== null) return reading;
+  return { ...reading, resetMs: await readNextQuotaMs(check, sources) };
 }
 
 /** A plain reading of a token bucket or sliding window tells only when all of the quota is back. */
