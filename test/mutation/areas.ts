@@ -39,6 +39,13 @@ export const AREAS: readonly Area[] = [
       'customers/usage/{completeness,invoices,journal,journal-writer,keys,maximums,period-selector,periods,rows,sources,usage}',
     ],
   },
-  { folder: 'admin/api/customers', tests: ['admin/api/customers/*'] },
+  {
+    folder: 'admin/changes',
+    tests: [
+      'admin/changes/*',
+      'admin/api/customers/*',
+      'admin/api/{all-domains,counters,lockouts,overrides}',
+    ],
+  },
   { folder: 'config/xds', tests: ['config/xds/*'] },
 ];

@@ -29,7 +29,7 @@ export interface RecoveryReport {
   readonly hasConflicts: boolean;
 }
 
-/** Returns the history entry for a recovery. It belongs to no domain. admin/api/history.ts defines the format. */
+/** Returns the history entry for a recovery. It belongs to no domain. admin/history.ts defines the format. */
 export function buildRecoveryNote(reason: string) {
   const text = JSON.stringify({ action: 'redis-restored', by: 'weir', reason });
   return { domain: '', descriptor: '', text };

@@ -1,7 +1,7 @@
 /** A replica with its own Redis, and the calls of a billing system in any domain. */
 import type { JsonObject } from '@bufbuild/protobuf';
 import { onTestFinished, vi } from 'vitest';
-import { buildImportNote } from '../../../../src/admin/api/customers/describe-change.ts';
+import { buildImportNote } from '../../../../src/admin/changes/change-log.ts';
 import type { RecordChange } from '../../../../src/customers/store/customer-store.ts';
 import { connect } from '../../../customers/store/connect.ts';
 import { createStore, setRecords, type Table } from '../../../customers/store/fixture.ts';

@@ -1,0 +1,71 @@
+/** Stores new overrides, and settles what they mean for their client. */
+
+import { formatScope, isScope } from '../../core/domain-scope.ts';
+import { findBlockedValue, isBlock } from '../../core/rules/overridden-limits.ts';
+import type { RuleSet } from '../../core/rules/rule-set.ts';
+import {
+  findAffectedRules,
+  type Override,
+  type OverrideChange,
+} from '../../customers/overrides/override-set.ts';
+import type { AdminContext } from '../access/context.ts';
+import { describeSetOverride } from '../access/override-messages.ts';
+import type { Settled } from '../advice/describe-outcome.ts';
+import { askNextRequests } from '../clients/next-requests.ts';
+import { ENTRIES_PER_REQUEST_MAX } from '../history.ts';
+import { recordChanges } from './change-log.ts';
+import { applyRaise } from './rejected-retries.ts';
+
+interface SetChange {
+  readonly before: readonly Override[];
+  readonly after: readonly Override[];
+  readonly isDryRun: boolean;
+  /** `own` leaves out the client's longer descriptors. */
+  readonly search: 'own' | 'full';
+}
+
+/** Stores the overrides in one write, and returns the warnings about the history. */
+export async function storeOverrides(
+  context: AdminContext,
+  change: Extract<OverrideChange, { kind: 'set' }>,
+  replaced: readonly Override[],
+): Promise<string[]> {
+  const { override, further = [] } = change;
+  const added = [override, ...further];
+  const set = context.ruleSource.current;
+  await context.overrideWriter.change(change);
+  const describe = (item: Override) =>
+    describeSetOverride(
+      item,
+      replaced.findLast(({ domain }) => domain === item.domain || isScope(item.domain)),
+      findAffectedRules(item, set),
+    );
+  return await recordChanges(
+    context,
+    added.length > ENTRIES_PER_REQUEST_MAX
+      ? [{ ...describe(override), domain: formatScope(set as RuleSet) }]
+      : added.map(describe),
+  );
+}
+
+/** Call it after the write, because a raise can forgive rejected hits. Returns null if no limit is targeted. Never throws. */
+export async function settleOverride(
+  context: AdminContext,
+  { domain, what: effect, by, reason }: Override,
+  { before, after, isDryRun, search }: SetChange,
+): Promise<Settled | null> {
+  if (effect.kind === 'force' || findBlockedValue(effect) !== null) return null;
+  const { descriptor: entries = [] } = effect;
+  const change = {
+    before: { overrides: before },
+    after: { overrides: after },
+    isDryRun,
+    by,
+    reason,
+  };
+  if (!isBlock(effect)) return await applyRaise(context, { domain, entries, search }, change);
+  // Scripts set thousands of blocks, and a block's result is known.
+  const client = { domain, entries, search: search === 'full' ? 'own' : 'none' } as const;
+  const answer = await askNextRequests(context, client, [change.before]);
+  return { effects: [], warnings: [], nextRequests: [], retries: [], answer };
+}
