@@ -125,6 +125,7 @@ describe('the file checker', () => {
     ['src/protocol/handlers/a.ts', "process.env['X'];"],
     ['src/protocol/handlers/a.ts', 'export default function a() {}'],
     ['test/a.ts', 'export { a as default };'],
+    ['src/admin/api/a.ts', 'context.writers.audit(event);'],
     ['src/redis-manager.ts', ''],
     ['src/common/a.ts', ''],
     ['src/a.ts', 'const start = structuredClone(text.slice(0, 200));'],
@@ -158,6 +159,11 @@ describe('the project', () => {
   test('imports follow the layer table', () => {
     expect(sources.length).toBeGreaterThan(0);
     expect(sources.flatMap((file) => findForbiddenImports(layers, file))).toEqual([]);
+  });
+
+  test.each(['advice', 'clients', 'access'])('admin/%s cannot import what writes', (floor) => {
+    const text = "import type { WriteContext } from '../changes/write-context.ts';";
+    expect(findForbiddenImports(layers, { path: `src/admin/${floor}/a.ts`, text })).toHaveLength(1);
   });
 
   test('files have no import cycles, not even through types', () => {

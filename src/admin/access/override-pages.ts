@@ -9,7 +9,7 @@ import {
 } from '../../customers/overrides/override-set.ts';
 import type { Override as OverrideMessage } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { nextTurn } from '../../runtime/pacer.ts';
-import type { AdminContext } from './context.ts';
+import type { ReadContext } from './context.ts';
 import { toOverrideMessage } from './override-messages.ts';
 import { formatDomain } from './override-scope.ts';
 
@@ -60,7 +60,7 @@ export function pageOverrides(
 /** Yields to requests after each page's worth of messages. */
 export async function buildMessages(
   overrides: readonly Override[],
-  { ruleSource: { current } }: AdminContext,
+  { ruleSource: { current } }: ReadContext,
   active?: ActiveOverrides,
 ): Promise<OverrideMessage[]> {
   const messages: OverrideMessage[] = [];

@@ -14,26 +14,27 @@ import {
   TargetSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { pace } from '../../runtime/pacer.ts';
-import { type AdminContext, type Methods, resolveAuthor, withCaller } from '../access/context.ts';
+import { type Methods, resolveAuthor, withCaller } from '../access/context.ts';
 import { mayUseDomain } from '../access/domain-access.ts';
 import { describeClearedOverrides } from '../access/override-messages.ts';
 import { buildMessages, resolvePageSize } from '../access/override-pages.ts';
 import { resolveAllDomains, selectForDomain } from '../access/override-scope.ts';
 import { recordChanges } from '../changes/change-log.ts';
 import { applyClear, settleClear } from '../changes/clear-overrides.ts';
+import type { WriteContext } from '../changes/write-context.ts';
 import { resolveClearedTarget } from '../clients/override-targets.ts';
 
 /** The domains of one response share this many cleared overrides, but each lists at least one. */
 const CLEARED_LISTED_MAX = 1000;
 
-export function createOverrideClearService(context: AdminContext): Methods<'clearOverrides'> {
+export function createOverrideClearService(context: WriteContext): Methods<'clearOverrides'> {
   return {
     clearOverrides: (request, call) => clearOverrides(withCaller(context, call), request, call),
   };
 }
 
 async function clearOverrides(
-  context: AdminContext,
+  context: WriteContext,
   request: ClearOverridesRequest,
   call: HandlerContext,
 ): Promise<ClearOverridesResponse> {

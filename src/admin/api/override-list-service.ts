@@ -7,12 +7,12 @@ import {
   type ListOverridesRequest,
   ListOverridesResponseSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
-import type { AdminContext, Methods } from '../access/context.ts';
+import type { Methods, ReadContext } from '../access/context.ts';
 import { getCallerDomains } from '../access/domain-access.ts';
 import { buildMessages, pageOverrides, resolvePageSize } from '../access/override-pages.ts';
 import { selectForDomain } from '../access/override-scope.ts';
 
-export function createOverrideListService(context: AdminContext): Methods<'listOverrides'> {
+export function createOverrideListService(context: ReadContext): Methods<'listOverrides'> {
   return {
     listOverrides: async (request, call) => {
       const selected = selectOverrides(context, request, getCallerDomains(call));
@@ -32,7 +32,7 @@ function selectOverrides(
       set: { overrides },
     },
     ruleSource: { current },
-  }: AdminContext,
+  }: ReadContext,
   { domain }: ListOverridesRequest,
   callerDomains: readonly string[] | null,
 ): readonly Override[] {

@@ -19,7 +19,7 @@ import {
   SetOverrideResponseSchema,
 } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { mapInBatches, pace } from '../../runtime/pacer.ts';
-import { type AdminContext, type Methods, resolveAuthor, withCaller } from '../access/context.ts';
+import { type Methods, resolveAuthor, withCaller } from '../access/context.ts';
 import {
   mergeDomains,
   resolveAllDomains,
@@ -32,16 +32,17 @@ import { checkEffect, NO_PROBLEM } from '../advice/match-warnings.ts';
 import { describeImpact } from '../advice/override-impact.ts';
 import { describeSharedLimits } from '../advice/shared-limit-notes.ts';
 import { settleOverride, storeOverrides } from '../changes/set-override.ts';
+import type { WriteContext } from '../changes/write-context.ts';
 import { keepBlock, parseEffect, requireLimit } from '../clients/override-targets.ts';
 import type { RegistryListing } from '../live/replica-registry.ts';
 import { describeReplicaCoverage } from '../problems/replicas.ts';
 
-export function createOverrideSetService(context: AdminContext): Methods<'setOverride'> {
+export function createOverrideSetService(context: WriteContext): Methods<'setOverride'> {
   return { setOverride: (request, call) => setOverride(withCaller(context, call), request, call) };
 }
 
 async function setOverride(
-  context: AdminContext,
+  context: WriteContext,
   { override, lasts, validateOnly }: SetOverrideRequest,
   call: HandlerContext,
 ): Promise<SetOverrideResponse> {

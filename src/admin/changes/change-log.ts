@@ -10,11 +10,10 @@ import type {
   HistoryNote,
   RecordChange,
 } from '../../customers/store/customer-store.ts';
-import type { Logger } from '../../telemetry/logger.ts';
-import type { AdminContext } from '../access/context.ts';
 import type { AppliedChange } from '../advice/describe-change.ts';
 import { readRecord, summarizeChange } from '../clients/customer-target.ts';
-import { type Change, type History, toHistoryNote } from '../history.ts';
+import { type Change, toHistoryNote } from '../history.ts';
+import type { WriteContext } from './write-context.ts';
 
 /** The maximum length of the JSON list of changes in an import's history entry. About 100 changes fit. */
 const LISTED_CHANGES_LENGTH_MAX = 4000;
@@ -30,7 +29,7 @@ export interface ChangeOrigin extends OverrideAuthor {
 
 /** Never throws, because the changes have already been applied. On failure, returns a warning for the caller. */
 export async function recordChanges(
-  { history, logger }: { readonly history: History; readonly logger: Pick<Logger, 'announce'> },
+  { writers: { history, logger } }: WriteContext,
   changes: readonly Change[],
 ): Promise<string[]> {
   try {
@@ -90,7 +89,7 @@ export function buildImportNote(
 
 /** Logs the change and emits its audit event. Pass `change` if the request concerned only one customer. */
 export function announceChange(
-  { logger, audit }: Pick<AdminContext, 'logger' | 'audit'>,
+  { writers: { logger, audit } }: WriteContext,
   { domain, by, reason }: ChangeOrigin,
   counts: ChangeCounts,
   change?: RecordChange,

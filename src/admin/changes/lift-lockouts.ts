@@ -6,7 +6,6 @@ import type { OverrideAuthor } from '../../customers/overrides/override-set.ts';
 import type { Target } from '../../gen/weir/admin/v1/admin_pb.ts';
 import type { Lockout } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { mapInBatches } from '../../runtime/pacer.ts';
-import type { AdminContext } from '../access/context.ts';
 import { isAtLimit } from '../advice/describe-outcome.ts';
 import { requireDomain } from '../clients/customer-target.ts';
 import { type FoundLockouts, requireReadings } from '../clients/find-lockouts.ts';
@@ -14,6 +13,7 @@ import { ENTRIES_PER_REQUEST_MAX } from '../history.ts';
 import type { CounterReading, ProposedChange } from '../replica/replica.ts';
 import { recordChanges } from './change-log.ts';
 import { announceReset } from './lockout-notes.ts';
+import type { WriteContext } from './write-context.ts';
 
 interface LiftOptions {
   readonly author: OverrideAuthor;
@@ -23,7 +23,7 @@ interface LiftOptions {
 }
 
 export async function liftLockouts(
-  context: AdminContext,
+  context: WriteContext,
   target: Target,
   found: readonly FoundLockouts[],
   { author, resetCounters, isDryRun }: LiftOptions,
@@ -34,7 +34,7 @@ export async function liftLockouts(
     if (item.lockouts.some(isAtLimit) && !resetCounters) kept.push(...item.lockouts);
     else if (isDryRun) lifted.push(item);
     else {
-      await requireReadings(context.replica.changeCounters(...buildLift(item), false)).then(
+      await requireReadings(context.writers.replica.changeCounters(...buildLift(item), false)).then(
         (changed) => {
           lifted.push(item);
           readings.push(...changed);
@@ -55,7 +55,7 @@ export function buildLift({ selection, lockouts }: FoundLockouts): ProposedChang
 
 /** Returns a warning for the caller if the history could not be written. */
 async function recordLifts(
-  context: AdminContext,
+  context: WriteContext,
   { domain, rule, entries }: Target,
   author: OverrideAuthor,
   lifted: readonly FoundLockouts[],
@@ -71,8 +71,8 @@ async function recordLifts(
     reset,
     ...author,
   };
-  context.logger.announce('lockouts were lifted', details);
-  context.audit({ name: 'lockouts-lifted', details });
+  context.writers.logger.announce('lockouts were lifted', details);
+  context.writers.audit({ name: 'lockouts-lifted', details });
   const change = { ...author, domain, action: 'lockout-lifted' } as const;
   if (lockouts.length > ENTRIES_PER_REQUEST_MAX) {
     const [before, after] = [`${lockouts.length} lockouts`, `lifted, ${reset} counters reset`];

@@ -8,13 +8,13 @@ import {
   type Override,
   type OverrideChange,
 } from '../../customers/overrides/override-set.ts';
-import type { AdminContext } from '../access/context.ts';
 import { describeSetOverride } from '../access/override-messages.ts';
 import type { Settled } from '../advice/describe-outcome.ts';
 import { askNextRequests } from '../clients/next-requests.ts';
 import { ENTRIES_PER_REQUEST_MAX } from '../history.ts';
 import { recordChanges } from './change-log.ts';
 import { applyRaise } from './rejected-retries.ts';
+import type { WriteContext } from './write-context.ts';
 
 interface SetChange {
   readonly before: readonly Override[];
@@ -26,14 +26,14 @@ interface SetChange {
 
 /** Stores the overrides in one write, and returns the warnings about the history. */
 export async function storeOverrides(
-  context: AdminContext,
+  context: WriteContext,
   change: Extract<OverrideChange, { kind: 'set' }>,
   replaced: readonly Override[],
 ): Promise<string[]> {
   const { override, further = [] } = change;
   const added = [override, ...further];
   const set = context.ruleSource.current;
-  await context.overrideWriter.change(change);
+  await context.writers.overrides.change(change);
   const describe = (item: Override) =>
     describeSetOverride(
       item,
@@ -50,7 +50,7 @@ export async function storeOverrides(
 
 /** Call it after the write, because a raise can forgive rejected hits. Returns null if no limit is targeted. Never throws. */
 export async function settleOverride(
-  context: AdminContext,
+  context: WriteContext,
   { domain, what: effect, by, reason }: Override,
   { before, after, isDryRun, search }: SetChange,
 ): Promise<Settled | null> {

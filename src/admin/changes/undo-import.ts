@@ -13,21 +13,21 @@ import {
   UndoImportResponseSchema,
 } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { findDomain } from '../../limiter/rule-source.ts';
-import type { AdminContext } from '../access/context.ts';
 import { startsNewCounter } from '../advice/describe-change.ts';
-import { requireStore, resolveCustomer } from '../clients/customer-target.ts';
+import { resolveCustomer } from '../clients/customer-target.ts';
 import type { ChangeOrigin } from './change-log.ts';
 import { commitImport } from './commit-import.ts';
+import { requireWritableStore, type WriteContext } from './write-context.ts';
 
 const ROWS_PER_STEP = 1000;
 const SKIPPED_SHOWN_MAX = 20;
 
 export async function undoImport(
-  context: AdminContext,
+  context: WriteContext,
   origin: ChangeOrigin & { readonly undoneId: string },
   isDryRun: boolean,
 ): Promise<UndoImportResponse> {
-  const [store, { domain, undoneId }] = [requireStore(context), origin];
+  const [store, { domain, undoneId }] = [requireWritableStore(context), origin];
   const changes = await store.readUndo({ id: undoneId, domain });
   if (changes === null)
     throw createNotFoundError(

@@ -4,11 +4,11 @@ import type { ChangeContext } from '../../customers/records/change-record.ts';
 import type { CustomerChange } from '../../customers/records/customer-change.ts';
 import { toVisibleText } from '../../customers/records/record-timeline.ts';
 import type { ChangeCounts, RecordChange } from '../../customers/store/customer-store.ts';
-import type { AdminContext } from '../access/context.ts';
 import { type AppliedChange } from '../advice/describe-change.ts';
-import { type CustomerTarget, changeRecordText, requireStore } from '../clients/customer-target.ts';
+import { type CustomerTarget, changeRecordText } from '../clients/customer-target.ts';
 import { announceChange, buildHistoryNotes, type ChangeOrigin } from './change-log.ts';
 import { NewerChanges } from './late-events.ts';
+import { requireWritableStore, type WriteContext } from './write-context.ts';
 
 export interface TargetedChange
   extends Pick<ChangeContext, 'receiptIds' | 'inheritedBillingDay' | 'isConsole'> {
@@ -17,12 +17,12 @@ export interface TargetedChange
 }
 
 export async function writeRecord(
-  context: Pick<AdminContext, 'customerLimits' | 'logger' | 'audit' | 'wallNow'>,
+  context: WriteContext,
   origin: ChangeOrigin,
   { target: { descriptor, rules }, change, ...options }: TargetedChange,
   isDryRun: boolean,
 ): Promise<AppliedChange> {
-  const store = requireStore(context);
+  const store = requireWritableStore(context);
   const { domain, eventAtMs } = origin;
   // The attempts share this. If each read a long history again, another replica's write would always come first.
   const history =

@@ -15,7 +15,7 @@ import {
   HistoryEntrySchema,
   type HistoryEntry as HistoryMessage,
 } from '../../gen/weir/admin/v1/customer_pb.ts';
-import { type ChangeDetails, type History, parseHistoryText } from '../history.ts';
+import { type ChangeDetails, type HistoryReader, parseHistoryText } from '../history.ts';
 import { summarizeChange } from './customer-target.ts';
 import { formatHistoryTitle } from './history-title.ts';
 
@@ -37,7 +37,7 @@ const CACHED_CHANGES = new Map<string, Changes>();
  * customer. Without undo data, the import appears in the history of every customer of the domain.
  */
 export async function readCustomerHistory(
-  history: History,
+  history: HistoryReader,
   { ruleSet, ...subject }: Subject & { readonly ruleSet: RuleSet | null },
   { countMax, pageToken }: Omit<HistoryQuery, 'matches'>,
 ): Promise<{ entries: HistoryMessage[]; nextPageToken: string }> {
@@ -105,7 +105,7 @@ function concerns(changed: string, { descriptor, customerKey = '' }: Subject): b
 
 /** Returns an import's changes to one customer, or undefined if its undo data is gone. */
 async function readUndone(
-  history: History,
+  history: HistoryReader,
   target: ImportTarget,
   subject: Subject,
 ): Promise<Changes | undefined> {

@@ -15,7 +15,7 @@ import type { Entry } from '../../core/rules/request.ts';
 import type { Target } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { type Lockout, LockoutSchema } from '../../gen/weir/admin/v1/lockout_pb.ts';
 import { mapInBatches } from '../../runtime/pacer.ts';
-import type { AdminContext } from '../access/context.ts';
+import type { ReadContext } from '../access/context.ts';
 import type { CounterReading, CounterSelection } from '../replica/replica.ts';
 import { requireDomain } from './customer-target.ts';
 import { checkCountersShared } from './read-counters.ts';
@@ -30,7 +30,7 @@ export interface FoundLockouts {
  * Also returns the limits without a running lockout. They may have a stored one, which would apply again if a reload
  * restored `block_for`.
  */
-export async function findLockouts(context: AdminContext, target: Target, pageToken: string) {
+export async function findLockouts(context: ReadContext, target: Target, pageToken: string) {
   const { domain } = target;
   const { rules } = requireDomain(context.ruleSource, domain);
   // `weir status` prints the path that overrides use, which may end in `.rate_limit`.
@@ -70,7 +70,7 @@ export async function requireReadings(
 }
 
 function toLockoutMessage(
-  { wallNow }: AdminContext,
+  { wallNow }: ReadContext,
   entries: readonly Entry[],
   {
     rule,

@@ -2,7 +2,7 @@
 
 import type { HandlerContext } from '@connectrpc/connect';
 import { createInvalidError, OperationError } from '../../core/operation-error.ts';
-import type { AdminContext } from '../access/context.ts';
+import type { ReadContext } from '../access/context.ts';
 import { CALLER } from '../access/domain-access.ts';
 import type { TailPage } from '../live/tail-buffer.ts';
 import type { TailFilter } from '../replica/live.ts';
@@ -11,7 +11,7 @@ const LISTENER_LENGTH_MAX = 100;
 
 /** Returns the listener's decisions since its previous call. */
 export function pollTail(
-  { live }: AdminContext,
+  { live }: ReadContext,
   call: HandlerContext,
   listener: string,
   filter: TailFilter,

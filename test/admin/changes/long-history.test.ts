@@ -10,6 +10,7 @@ import { connect } from '../../customers/store/connect.ts';
 import { createStore, KEYS, setRecords } from '../../customers/store/fixture.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { AUTHOR, type Shop, startShop } from '../api/customers/support.ts';
+import { createWriteContext } from './write-context.ts';
 
 const MINUTE_MS = 60_000;
 /** That is 20 writes/s if a call takes 2.5 ms. */
@@ -52,12 +53,7 @@ test('a late event applies after 9,000 changes, while another replica keeps writ
       return caller.call(command, args);
     },
   });
-  const context = {
-    customerLimits: store,
-    logger: { announce: () => {} },
-    audit: () => {},
-    wallNow: Date.now,
-  };
+  const context = createWriteContext({ customerLimits: store });
   const origin = { domain: 'shop', eventAtMs: Date.now() - 60 * MINUTE_MS, ...AUTHOR };
   const downgrade = { target: resolveCustomer(undefined, 'customer=acme'), change: { plan: '' } };
 

@@ -17,9 +17,9 @@ import { createStore, KEYS, setRecords } from '../../customers/store/fixture.ts'
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { compileDomain } from '../../support/rules.ts';
 import { AUTHOR, startShop } from '../api/customers/support.ts';
+import { createWriteContext } from './write-context.ts';
 
 const RULES = compileDomain('shop', [{ key: 'customer', limit: '5/hour' }]);
-const CONTEXT = { logger: { announce: () => {} }, audit: () => {}, wallNow: Date.now };
 
 test("a domain's history shows the recovery that explains its missing entries", {
   tags: 'slow',
@@ -40,7 +40,7 @@ test('a change that Redis has lost is merged with a later change to another fiel
   const target = resolveCustomer(RULES, 'customer=acme');
   const update = (customerLimits: typeof first, change: object) =>
     writeRecord(
-      { ...CONTEXT, customerLimits },
+      createWriteContext({ customerLimits }),
       { domain: 'shop', ...AUTHOR },
       { target, change },
       false,
@@ -68,7 +68,7 @@ test('a replacing import ends the report of lost records only if its token has e
     replica: { nextRequests: async () => [] },
   };
   const service = createImportService({
-    ...CONTEXT,
+    ...createWriteContext({ customerLimits: store }),
     ...withoutReplica,
     customerLimits: store,
     ruleSource,

@@ -45,6 +45,11 @@ export const FILE_RULES: readonly FileRule[] = [
     findViolations: forbid(/(?<![.#\w])process\s*\.\s*env\b/g),
   },
   {
+    name: 'handlers leave writing to admin/changes',
+    appliesTo: (path) => hasPrefix(path, 'src/admin/api/'),
+    findViolations: forbid(/\b(?:writers|requireWritableStore)\b/g),
+  },
+  {
     // Node returns the string itself, so a slice would keep its whole source alive.
     name: 'src copies text with copyText, not with structuredClone',
     appliesTo: (path) => hasPrefix(path, 'src/') && !FILES_THAT_CLONE_OBJECTS.includes(path),
