@@ -192,3 +192,19 @@ describe('a second override of a limit', () => {
     );
   });
 });
+
+test('a client lists the override of another value that shares its counter', async () => {
+  const { change, console } = await startOperator(
+    define(
+      `key: team, value: 'a*', share_threshold: true, ${daily()}`,
+      `key: team, ${daily('', 'other')}`,
+    ),
+  );
+  for (const team of ['a1', 'b1']) await change(`override set shop team=${team} --limit 2`);
+  const get = (descriptor: string) => console('GetCustomer', { domain: 'shop', descriptor });
+  expect(await get('team=a2')).toMatchObject({
+    counters: [{ allows: '2/day' }],
+    overrides: [{ target: toTarget('team=a1') }],
+  });
+  expect(await get('team=b2')).toMatchObject({ counters: [{ allows: '5/day' }], overrides: [] });
+});

@@ -71,8 +71,30 @@ export function generateDomain(name: string, dice: Dice): Domain {
       : [
           `    descriptors: [{ key: meter, ${dice.chance(0.15) ? 'charge: all_or_nothing, ' : ''}${nested === 'fixed' ? 'value: m, ' : ''}rate_limit: ${generateLimit('inner', 'day')} }]`,
         ]),
+    `  - { key: team, value: 'a*', share_threshold: true, rate_limit: ${generateLimit('shared', 'day')} }`,
+    `  - { key: team, rate_limit: ${generateLimit('team', 'day')} }`,
   ].join('\n');
-  return { name, text, limits, nested, hasLockout: text.includes('block_for') };
+  return {
+    name,
+    text,
+    limits,
+    nested,
+    hasLockout: text.slice(0, text.indexOf('key: team')).includes('block_for'),
+  };
+}
+
+/** The first client of each pair gets an override. Only `a1` and `a2` share a counter. */
+export const TEAM_PAIRS = [
+  ['a1', 'team=a2'],
+  ['b1', 'team=b2'],
+] as const;
+
+/** The effect differs from every limit in the file. */
+export function generateTeamOverride({ name: domain }: Domain, value: string, dice: Dice): Change {
+  const target = { domain, entries: [{ key: 'team', value }] };
+  const effect = dice.pick([{ limit: '0' }, { limit: '1' }, { limit: '30' }, { scale: 4 }]);
+  const override = { target, ...effect, by: 'ann', reason: 'test' };
+  return { method: 'SetOverride', request: { override, lasts: '3600s' } };
 }
 
 export function generateChange(

@@ -11,9 +11,12 @@ import { toTarget } from './operator.ts';
 import {
   type Change,
   createDice,
+  type Dice,
   type Domain,
   generateChange,
   generateDomain,
+  generateTeamOverride,
+  TEAM_PAIRS,
 } from './random-states.ts';
 
 export const ENV = { LIMIT_RETRY_AFTER: 'true' };
@@ -46,10 +49,10 @@ interface Reply {
   warnings?: string[];
   nextRequests?: Next[];
   counters?: { name: string; isOver: boolean; resetsAt?: string; blockedUntil?: string }[];
-  overrides?: unknown[];
+  overrides?: { target: object }[];
   before?: { summary: string };
   after?: { summary: string };
-  unchanged?: number;
+  domainMode?: string;
   domains?: Record<string, Reply>;
 }
 
@@ -97,6 +100,10 @@ export async function runTrials(
   };
   await Promise.all(Array.from({ length: LANES }, runLane));
   return { failures, causes };
+}
+
+function formatLimits({ counters }: Reply): string {
+  return JSON.stringify(counters, ['allows', 'isBlocked', 'billingDay']);
 }
 
 class Trial {
@@ -151,14 +158,41 @@ class Trial {
     )
       this.faults.push('the verdict omits the rejected longer descriptor');
     await this.#checkChange(generate(), before);
-    await this.#apply(
-      { method: 'ClearOverrides', request: { target: { domain: this.#domain.name }, all: true } },
-      false,
-    );
+    if (dice.chance(0.5)) await this.#checkTeam(dice);
+    await this.#clearOverrides();
     await this.#apply(
       { method: 'ClearOverrides', request: { target: { domain: '*', entries } } },
       false,
     );
+  }
+
+  /** With `share_threshold`, an override of one value reaches the others. */
+  async #checkTeam(dice: Dice): Promise<void> {
+    const [domain, [value, descriptor]] = [this.#domain.name, dice.pick(TEAM_PAIRS)];
+    const before = await this.#call('GetCustomer', { domain, descriptor });
+    await this.#apply(generateTeamOverride(this.#domain, value, dice), false);
+    const after = await this.#call('GetCustomer', { domain, descriptor });
+    this.#askedAt = Date.now();
+    const verdict = await this.#call('GetCounters', {
+      target: { ...toTarget(descriptor), domain },
+    });
+    this.#checkVerdict('verdict', verdict, [await this.#send(descriptor)]);
+    const isListed = after.overrides!.length > before.overrides!.length;
+    if (isListed !== (formatLimits(after) !== formatLimits(before)))
+      this.faults.push(`wrong list of overrides for ${descriptor}`);
+  }
+
+  /** Once the overrides that GetCustomer lists are gone, clearing the others must change nothing for the client. */
+  async #clearOverrides(): Promise<void> {
+    const domain = this.#domain.name;
+    const clear = (request: object) => this.#apply({ method: 'ClearOverrides', request }, false);
+    const read = () => this.#call('GetCounters', { target: { ...toTarget(this.#own), domain } });
+    const { overrides = [] } = await this.#call('GetCustomer', { domain, descriptor: this.#own });
+    for (const { target } of overrides) await clear({ target });
+    const before = await read();
+    await clear({ target: { domain }, all: true });
+    if (before.domainMode !== '' || formatLimits(before) !== formatLimits(await read()))
+      this.faults.push('the list of overrides is incomplete');
   }
 
   async #checkChange(change: Change, earlier: readonly Response[]): Promise<void> {
@@ -250,10 +284,7 @@ class Trial {
     [before, after]: (readonly Response[])[],
   ): void {
     const { effects = [], warnings = [] } = reply;
-    const isNoOp =
-      change.isRecord === true &&
-      reply.before?.summary === reply.after?.summary &&
-      reply.unchanged !== 0;
+    const isNoOp = change.isRecord === true && reply.before?.summary === reply.after?.summary;
     if (change.isBlock === true || isNoOp) return;
     // A change of the meter says nothing about the customer, and a quick search finds only a fixed meter.
     const covered = change.isNested ? [1] : this.#domain.nested === 'fixed' ? [0, 1] : [0];
@@ -288,9 +319,9 @@ class Trial {
         method,
         request,
       );
-      return JSON.stringify((body as Reply).counters, ['allows', 'isBlocked', 'billingDay']);
+      return formatLimits(body as Reply);
     };
-    for (const descriptor of this.#descriptors) {
+    for (const descriptor of [...this.#descriptors, TEAM_PAIRS[0][1]]) {
       const expected = await read('GetCounters', {
         target: { domain, entries: toTarget(descriptor).entries },
       });
