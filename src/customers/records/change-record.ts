@@ -112,10 +112,10 @@ export function changeRecord(
   return result;
 }
 
-function validateTopUp({ until }: CustomerChange, { receiptIds }: ChangeContext): void {
+function validateTopUp({ until }: CustomerChange, { receiptIds, isConsole }: ChangeContext): void {
   if (!until)
     throw createInvalidError(
-      'a top-up needs an end: add --until period-end (in a file, use the column dated_values), or give the new total without a plus sign',
+      `a top-up needs an end: ${isConsole ? 'fill in Until' : 'add --until period-end'} (in a file, use the column dated_values), or give the new total without a plus sign`,
     );
   if (receiptIds === undefined)
     throw createInvalidError(
@@ -260,7 +260,7 @@ function buildDatedValues(
   const hasOthers = removesLimit || (billingDay ?? blocked ?? datedValues) !== undefined;
   if (hasOthers || (plan === undefined && limits.length === 0))
     throw createInvalidError(
-      '--from and --until apply only to the plan and to new values of limits: make other changes separately',
+      `${isConsole ? 'From and Until' : '--from and --until'} apply only to the plan and to new values of limits: make other changes separately`,
     );
   const unsigned = limits.map(({ name, amount }) => ({
     name,

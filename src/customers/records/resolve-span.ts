@@ -28,7 +28,7 @@ export function resolveSpan(
       text === 'period-end' ? selectPeriodEnd(periods, start, isConsole) : parseTime(text);
     if (time !== null && time >= TIME_END)
       throw createInvalidError(
-        'period-end is after the year 9999: give an earlier time for --from',
+        `period-end is after the year 9999: give an earlier time for ${isConsole ? 'From' : '--from'}`,
       );
     if (time !== null) return time;
     throw createInvalidError(
