@@ -117,11 +117,18 @@ async function setOverride(
       nextRequests: impact.nextRequests,
     });
   });
-  if (domains === null) return responses[0] as SetOverrideResponse;
+  return domains === null ? (responses[0] as SetOverrideResponse) : mergeResponses(each, responses);
+}
+
+/** `responses` has one response for each override. */
+function mergeResponses(
+  each: readonly Override[],
+  responses: readonly SetOverrideResponse[],
+): SetOverrideResponse {
   return create(SetOverrideResponseSchema, {
     effects: [...new Set(responses.flatMap(({ effects }) => effects))],
     warnings: [...new Set(responses.flatMap(({ warnings }) => warnings))],
-    until,
+    until: timestampFromMs((each[0] as Override).untilMs),
     domains: Object.fromEntries(
       each.map((added, n) => [added.domain, responses[n] as SetOverrideResponse]),
     ),

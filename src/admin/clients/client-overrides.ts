@@ -47,11 +47,11 @@ function findReaching(
   const limits = target.rules.map((rule): ClientLimit => {
     const node = rule.longerDescriptor;
     const { entries } = node ? locateMeter(node, target.entries[0] as Entry) : target;
-    const [{ key = '' } = {}] = findTargetedLimits(rules, {
+    const [counted] = findTargetedLimits(rules, {
       rule: formatLimitPath(rule),
       descriptor: entries,
     });
-    return { rule, key, entries };
+    return { rule, key: counted?.key ?? '', entries };
   });
   const descriptors = limits.map(({ entries }) => entries);
   return selectOverrides(all, rules, descriptors).filter(

@@ -42,7 +42,7 @@ const NO_PATTERN = 'is not a pattern';
 
 const [IPV4, IPV6] = [`${MASKED}=192.0.2.7/32`, `${MASKED}=2001:db8:1:2::/64`];
 const STARTER = readFileSync(
-  new URL('../../../../envoy/limits/starter.yaml', import.meta.url),
+  new URL('../../../envoy/limits/starter.yaml', import.meta.url),
   'utf8',
 );
 const blockOnStarter = (value: string, request: string, warning?: string): Case => ({
