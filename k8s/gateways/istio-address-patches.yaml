@@ -10,7 +10,7 @@
       name: envoy.filters.http.ratelimit/address
       typed_config:
         "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
-        stage: 1 # Otherwise, this filter would also send the gateway's descriptors, and count them twice.
+        stage: 1 # Otherwise, this filter could also send any route.rate_limits.
         domain: istio
         timeout: 0.1s
         failure_mode_deny: false # Fail open if the call to Weir fails.

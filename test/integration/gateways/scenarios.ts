@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { parse, parseAllDocuments } from 'yaml';
 import { LOCAL_JWKS } from '../../support/clients/jwt.ts';
-import { appendItems, editLists, readListBlock } from '../../support/docs/combine-recipes.ts';
+import { appendItems, editLists } from '../../support/docs/combine-recipes.ts';
 import { findRecipe } from '../../support/docs/limits-page.ts';
 import { ADDRESS_FILTER, parseRecipeConfig } from '../../support/servers/envoy-listeners.ts';
 
@@ -191,11 +191,7 @@ const addCombinedApi = (config: Resource): Resource =>
 function buildIstioListScenario(): Scenario {
   const { http } = parseGuideBlock('istio', 'ignoreUriCase');
   return buildIstioScenario(
-    (shipped) => [
-      ...shipped.filter(({ applyTo }) => applyTo !== 'VIRTUAL_HOST'),
-      ...addCombinedApi(readListBlock('istio')),
-      ...parseGuideBlock('istio', 'disabled: true'),
-    ],
+    (shipped) => [...addCombinedApi(shipped), ...parseGuideBlock('istio', 'disabled: true')],
     {
       routes: replaceText(replaceText(http, '/upload', '/static/'), 'upload', 'static'),
       meshConfig: parseGuideBlock('istio', 'accessLogFile'),

@@ -8,16 +8,13 @@ import { type Example, findRecipe } from './limits-page.ts';
 type Node = ReturnType<typeof parse>;
 export type Configuration = Pick<Example, 'envoy' | 'limits'>;
 
-const EVERYDAY = 'guides/everyday-limits.md';
 const LIST_BLOCKS = {
   envoy: { page: 'getting-started/envoy.md', text: 'virtual_hosts:' },
-  istio: { page: EVERYDAY, text: 'applyTo: VIRTUAL_HOST' },
-  'envoy-gateway': { page: EVERYDAY, text: 'ratelimit/weir' },
+  'envoy-gateway': { page: 'guides/everyday-limits.md', text: 'ratelimit/weir' },
 };
-export type Platform = keyof typeof LIST_BLOCKS;
 
 /** Returns the block that shows where a platform has its list. */
-export const readListBlock = (platform: Platform): Node =>
+export const readListBlock = (platform: keyof typeof LIST_BLOCKS): Node =>
   parse(readCodeBlock(LIST_BLOCKS[platform].page, LIST_BLOCKS[platform].text));
 
 /** Returns a copy of an Envoy configuration, in which `edit` has replaced every `rate_limits` list. */
