@@ -38,7 +38,7 @@ export function applyOverrides(
     for (const [index, check] of fileChecks.entries()) {
       override.applyLimits(check, rules, entries);
       // The request-supplied limit would have been enforced, so its replacement must be too, even if the file's rule is
-      // in shadow mode or `quota_mode`.
+      // in shadow mode.
       if (hasAbsoluteLimit[index]) check.rule = enforce(check.rule as Rule);
     }
     return fileChecks;
@@ -48,14 +48,11 @@ export function applyOverrides(
   return [supplied];
 }
 
-/**
- * Turns off shadow mode and `quota_mode`. A shadow rule also loses its `block_for`, so that enforcing it does not start
- * to lock clients out.
- */
+/** Turns off shadow mode. A shadow rule also loses its `block_for`, so that enforcing it does not start to lock clients out. */
 function enforce(rule: Rule): Rule {
   const dropsLockout = rule.shadowMode && rule.options.blockMs !== undefined;
   const options = dropsLockout ? { ...rule.options, blockMs: 0 } : rule.options;
-  return { ...rule, shadowMode: false, quotaMode: false, options };
+  return { ...rule, shadowMode: false, options };
 }
 
 /**

@@ -12,6 +12,7 @@ descriptors:
   - { key: tenant, rate_limit: { unit: hour, requests_per_unit: 3, plans: { pro: 7 } } }
   - { key: trial, shadow_mode: true, rate_limit: { unit: hour, requests_per_unit: 3, block_for: 1h } }
   - { key: login, quota_mode: true, rate_limit: { unit: hour, requests_per_unit: 3, block_for: 1h } }
+  - { key: spare, quota_mode: true, rate_limit: { unit: hour, requests_per_unit: 3 } }
   - { key: pair, rate_limits: [{ name: h, unit: hour, requests_per_unit: 3 }, { unit: day, requests_per_unit: 4, shadow_mode: true }] }
   - { key: secret, rate_limit: { unit: hour, requests_per_unit: 3, hidden: true } }
   - { key: customer, rate_limit: { unit: month, starts_on: billing_day, requests_per_unit: 3 } }
@@ -29,8 +30,14 @@ describe('a request-supplied limit', () => {
     'is multiplied by a scale': 'scale tenant 10, tenant=a@20~2/hour, tenant=a~2/hour rejected',
     'ignores shadow mode, as does its replacement, which starts no lockout':
       'trial=a@3~2/hour rejected, limit trial=b 1, trial=b@2~9/hour rejected',
-    'is replaced by a limit that ignores quota_mode, and keeps its lockout':
-      'limit login=a 1, login=a@2~9/hour;login=b rejected lockout',
+    'keeps quota_mode, so it rejects only if no other quota has room':
+      'spare=a~1/hour, spare=a~1/hour;spare=b, spare=a~1/hour rejected',
+    'is replaced by a limit that keeps quota_mode':
+      'limit spare=a 1, spare=a~9/hour, spare=a~9/hour;spare=b, spare=a~9/hour rejected',
+    'is replaced by a block, which no other quota lifts':
+      'limit spare=a 0, spare=a~9/hour;spare=b rejected',
+    'is replaced by a limit that keeps its lockout':
+      'limit login=a 1, login=a@2~9/hour rejected lockout',
     'is replaced by all limits of its descriptor':
       'limit h 9, pair=a@9~1/hour, count pair=a 9 9, pair=a~50/hour rejected',
     'still gets the reports and refunds of a blocked customer': `with costs: reported, customer tenant=a blocked,

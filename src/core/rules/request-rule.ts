@@ -1,6 +1,6 @@
 /**
  * Builds the rule for a descriptor that supplies its own limit. That limit replaces those in the limits file. As in
- * envoyproxy/ratelimit, the file's `shadow_mode`, `quota_mode`, `name` and `replaces` are ignored. Windows, `on_limit`,
+ * envoyproxy/ratelimit, the file's `shadow_mode`, `name` and `replaces` are ignored. Windows, `quota_mode`, `on_limit`,
  * `block_for` and the failure mode come from the *counterpart*, the file's limit for the same descriptor.
  */
 import { computeNearThreshold, type RuleStats } from '../counting/rule-stats.ts';
@@ -102,9 +102,9 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
     name: '',
     unlimited: false,
     shadowMode: false,
-    quotaMode: false,
+    quotaMode: counterpart?.quotaMode === true,
     replaces: [],
-    countsRejected: counterpart?.countsRejected ?? false,
+    countsRejected: counterpart?.countsRejected === true,
     chargesAllOrNothing: counterpart?.chargesAllOrNothing === true,
     costs: input.costs,
     options: inheritOptions(counterpart, sharesWindow),

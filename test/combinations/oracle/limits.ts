@@ -160,7 +160,7 @@ function matchDescriptor(
   if (fileLimits.some(hasOperatorNumber)) {
     const enforce = (limit: Limit): Limit =>
       hasOperatorNumber(limit) && !limit.isCustomerBlocked
-        ? { ...limit, isShadow: false, isQuota: false, lockoutMs: getEnforcedLockoutMs(limit) }
+        ? { ...limit, isShadow: false, lockoutMs: getEnforcedLockoutMs(limit) }
         : limit;
     return { ...match, supplied, limits: fileLimits.map(enforce) };
   }
@@ -478,7 +478,7 @@ function buildRequestLimit(
     replaces: [],
     isHidden: counterpart?.isHidden ?? false,
     isShadow: false,
-    isQuota: false,
+    isQuota: fileLimits.some(({ isQuota }) => isQuota),
     warnsNear: false,
     lockoutMs: getEnforcedLockoutMs(counterpart),
     chargesAll: rules.length > 0 && chargesAll([file, ...rules]),
