@@ -33,6 +33,19 @@ describe.each(ALGORITHMS)('with a %s', (algorithm) => {
     expect(fleet.allowed('user=bob', 100, routes)).toBe(60);
   });
 
+  test.each([
+    ['a value of 2,100 characters', 'user', 'a'.repeat(2100)],
+    ['a value that is cut inside a character', 'user', '😀'.repeat(1100)],
+    ['a descriptor key of 2,100 characters', 'k'.repeat(2100), 'a'],
+  ])('clients with %s each get their limit', (_, key, value) => {
+    using fleet = startOutage(3, rule(10).replace('user', key));
+    const allowed = [1, 2].map((end) => fleet.allowed(`${key}=${value}${end}`, 30, [0, 1, 2]));
+    expect(allowed).toEqual([10, 10]);
+    expect(Math.max(...fleet.batches.map((batch) => JSON.stringify(batch).length))).toBeLessThan(
+      800,
+    );
+  });
+
   test('a refund on one replica frees quota on all', () => {
     using fleet = startOutage(3, rule(10));
     expect(fleet.allowed('user=ann@10', 1, [0])).toBe(1);
@@ -96,7 +109,6 @@ test.each([
     'user=ann',
     true,
   ],
-  ['for a very long key', buildRule(10), `user=${'a'.repeat(2048)}`, true],
 ])('nothing is sent %s', (_, rule, request, isOutage) => {
   using fleet = new SimulatedFleet(2, rule);
   if (isOutage) fleet.fail();

@@ -57,6 +57,7 @@ test.each([
   { capacity: -1 },
   { start: '0' },
   { scope: 's'.repeat(2049) },
+  { isShortened: 2 },
   { changes: [] },
   { changes: [['ann', 0.5]] },
   { changes: [['ann', 1, -1]] },

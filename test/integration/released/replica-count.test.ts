@@ -62,6 +62,11 @@ describeWithReleased(PREVIOUS_RELEASE, 'replicas count each other', (main) => {
           .toBe(3 * (round + 1));
       }
     }
+    // The previous release cannot use a shortened key, but must accept its message.
+    const long = 'a'.repeat(2100);
+    expect(await replica.allowed(`user=${long}@30`, 1)).toBe(1);
+    await awaitDelivered(9);
+    expect(await workers.check('shop', { user: long })).toBe(429);
     expect(await replica.metrics()).toContain('batches_total{outcome="lost"} 0\n');
     for (const key of ['user', 'bucket']) {
       expect(await replica.allowed(`${key}=ann`, 1)).toBe(0);
