@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { freePort } from '../../support/free-ports.ts';
 import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
-import { connectRedis } from '../../support/redis/redis-access.ts';
+import { awaitDiscovery } from '../../support/redis/discovery.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { startReplica } from '../../support/replica-pair.ts';
 import { startService } from '../../support/service.ts';
@@ -12,24 +12,6 @@ descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: 30 } }
   - { key: bucket, rate_limit: { unit: day, requests_per_unit: 30, algorithm: token_bucket } }
 `;
-
-/**
- * Waits until each of `processes` has read the complete list of replicas. The gauges cannot show this: they report the
- * maximum over the workers, and round a replica's fraction up.
- */
-async function awaitDiscovery(redisPort: number, processes: number): Promise<void> {
-  const redis = connectRedis(redisPort);
-  const [key = ''] = await redis.keys('weir:serving*');
-  const readEntries = async () => (await redis.get(key))?.split(' ') ?? [];
-  await expect.poll(readEntries).toHaveLength(processes);
-  // An entry ends with the time of its heartbeat. A second heartbeat proves that the first one's reply was handled.
-  for (const _ of [1, 2]) {
-    const earlier = new Set(await readEntries());
-    const readRenewed = async () => (await readEntries()).filter((entry) => !earlier.has(entry));
-    await expect.poll(readRenewed).toHaveLength(processes);
-  }
-  redis.disconnect();
-}
 
 describeWithReleased(PREVIOUS_RELEASE, 'replicas count each other', (main) => {
   test('and exchange their hits during an outage', async () => {
