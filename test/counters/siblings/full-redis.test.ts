@@ -1,9 +1,10 @@
 /** Limits with reported costs while Redis answers reads, but refuses writes. */
 // @module-tag slow
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { awaitDiscovery } from '../../support/redis/discovery.ts';
 import { connectRedis } from '../../support/redis/redis-access.ts';
-import { formatRequest, startReplicaPair } from '../../support/replica-pair.ts';
+import { formatRequest, startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 
 const MODES = ['local', 'open', 'closed', 'error'];
 const ALGORITHMS = ['fixed_window', 'sliding_window', 'token_bucket'];
@@ -116,4 +117,22 @@ test('checks write nothing, and Redis decides them again as soon as it accepts w
   // The SET is the test, whose condition fails.
   expect(commands).toEqual([[expect.stringMatching(/^SET \S+ {2}[NX]X$/)], [], []]);
   expect(await readDegraded()).toEqual(degraded);
+});
+
+test("in a cluster, only the full shard's checks fall back", async () => {
+  await using cluster = await startClusterFixture({ hasReplicas: false });
+  const { port } = cluster.nodes()[0]!;
+  const replica = await startReplica(LIMITS, { redisPort: port, env: { REDIS_TYPE: 'cluster' } });
+  const client = connectRedis(port);
+  onTestFinished(() => client.disconnect());
+  await client.config('SET', 'maxmemory', '1');
+  const countDegraded = async (hits: number): Promise<number> => {
+    for (let user = 0; user < 30; user += 1) await replica.send(`local=${user}@${hits}`);
+    const pattern = /^weir_degraded_charges_total\{mode="local",reason="refused"\} (\d+)/m;
+    return Number(pattern.exec(await replica.metrics())?.[1]);
+  };
+  const refused = await countDegraded(1);
+  expect(refused).toBeLessThan(30);
+  expect(refused).toBeGreaterThan(0);
+  expect(await countDegraded(0)).toBe(2 * refused);
 });
