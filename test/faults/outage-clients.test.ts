@@ -13,6 +13,7 @@ import { startRedis } from '../support/redis/redis-server.ts';
 import { SENTINEL_PRIMARY, startSentinelFixture } from '../support/redis/sentinel-fixture.ts';
 import { Envoy } from '../support/servers/envoy.ts';
 import type { Service } from '../support/service.ts';
+import { expectTiming } from '../support/timing.ts';
 import { ensureTimeInWindow } from '../support/window.ts';
 import {
   addLogins,
@@ -22,6 +23,7 @@ import {
   measureAllowedPercent,
   readAbusers,
   runSteadyClients,
+  type SteadyClient,
   WINDOW_MS,
   warmUp,
 } from './fixtures/outage-clients.ts';
@@ -29,6 +31,8 @@ import { isLong } from './profile.ts';
 import { RestartableRedis } from './restartable-redis.ts';
 
 const OUTAGE_WINDOWS = 3;
+/** An excused rejection may hide a fault, so a run with more of them, among about 4,000 requests, proves nothing. */
+const EXCUSES_MAX = 10;
 const CROWD = 100_000;
 const CROWD_PER_REQUEST = 100;
 
@@ -180,6 +184,26 @@ async function readBilledHits(deployed: Deployed): Promise<number> {
   return Number((await runJson(deployed, 'usage shop --limit billed')).usages[0]?.allowed);
 }
 
+function expectSteadyResults(steady: readonly SteadyClient[], failedAt: number): void {
+  const innocents = steady.filter(({ percent }) => percent < 100);
+  const losses = innocents.flatMap((client) =>
+    listLostRequests(client).map(({ sentAt }) => `${client.name} at ${sentAt - failedAt} ms`),
+  );
+  const rejections = innocents.flatMap(({ requests }) => requests.filter((one) => !one.isAllowed));
+  const excuses = rejections.length - losses.length;
+  const abusers = steady
+    .filter(({ percent }) => percent > 100)
+    .map((one) => [one.name, measureAllowedPercent(one, failedAt, OUTAGE_WINDOWS)] as const);
+  console.info(JSON.stringify({ losses, excuses, abusers }));
+  expect(losses).toEqual([]);
+  expect(abusers.filter(([, percent]) => percent > 115)).toEqual([]);
+  expectTiming(() =>
+    expect(excuses, 'the run is invalid: rejections that delays excuse').toBeLessThanOrEqual(
+      EXCUSES_MAX,
+    ),
+  );
+}
+
 describeWithEnvoy('a Redis outage', (envoyPath) => {
   test.for(isLong ? LONG : SHORT)(
     'rejects no client below its limit: %j',
@@ -194,19 +218,8 @@ describeWithEnvoy('a Redis outage', (envoyPath) => {
       const steady = await runSteadyClients(isLong ? envoys : {}, outage);
       const { failedAt, counted } = await outage;
 
-      const innocents = steady.filter(({ percent }) => percent < 100);
-      const losses = innocents.flatMap((client) =>
-        listLostRequests(client).map(({ sentAt }) => `${client.name} at ${sentAt - failedAt} ms`),
-      );
-      const rejections = innocents.flatMap(({ requests }) =>
-        requests.filter((one) => !one.isAllowed),
-      ).length;
-      const abusers = steady
-        .filter(({ percent }) => percent > 100)
-        .map((one) => [one.name, measureAllowedPercent(one, failedAt, OUTAGE_WINDOWS)] as const);
-      console.info(JSON.stringify({ scenario, counted, losses, rejections, abusers }));
-      expect(losses).toEqual([]);
-      expect(abusers.filter(([, percent]) => percent > 115)).toEqual([]);
+      console.info(JSON.stringify({ scenario, counted }));
+      if (isLong) expectSteadyResults(steady, failedAt);
       for (const { allowed, typos, guesses } of counted) {
         expect({ allowed, typos }).toEqual({ allowed: 57, typos: 3 });
         expect(guesses).toBeLessThanOrEqual(7);

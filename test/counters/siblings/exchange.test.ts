@@ -100,6 +100,25 @@ test('hits of a window that has ended do not count in the next one', () => {
   expect(fleet.send(1, 'user=ann@1000')).toBe(true);
 });
 
+test('a batch that is open while a window ends delivers the hits of the next one', () => {
+  using fleet = startOutage(2, buildRule(1000));
+  fleet.advanceTo(86_400_000 - 1);
+  expect(fleet.allowed('user=bob', 1, [0], 2)).toBe(1);
+  expect(fleet.allowed('user=ann@1000', 1, [0])).toBe(1);
+  expect(fleet.batches).toHaveLength(1);
+  expect(fleet.send(1, 'user=ann')).toBe(false);
+});
+
+test.each([
+  ['counters', '', 1100],
+  ['keys', 'a'.repeat(2000), 70],
+])('hits are still exchanged after more %s than one batch holds', (_, padding, clients) => {
+  using fleet = startOutage(3, buildRule(60));
+  for (let index = 0; index < clients; index += 1)
+    fleet.allowed(`user=${index}${padding}`, 1, [0], 20);
+  expect(fleet.allowed('user=ann', 100, [0, 1, 2])).toBe(60);
+});
+
 test.each([
   ['while Redis serves every request', buildRule(10), 'user=ann', false],
   ['for a check without hits', buildRule(10), 'user=ann@0', true],

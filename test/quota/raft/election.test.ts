@@ -110,8 +110,9 @@ describe('voting (3.4, 3.6.1)', () => {
   });
 
   test('remembers the vote across a restart', () => {
-    const fixture = new Fixture();
-    fixture.vote('2', 1);
+    // The term is already stored, because the write of a new term would save the vote too.
+    const fixture = new Fixture({ disk: { term: 1 } });
+    expect(fixture.vote('2', 1)).toBe(true);
     fixture.cluster.crash('1');
     fixture.cluster.restart('1');
     expect(fixture.vote('3', 1)).toBe(false);
