@@ -27,7 +27,10 @@ interface Listing {
   readonly gaps: readonly { note: string; startTime?: string; endTime?: string; hits?: number }[];
 }
 
-export async function startWeir(servers: readonly Server[], options: ServiceOptions = {}) {
+export async function startWeir(
+  servers: readonly Pick<Server, 'port'>[],
+  options: ServiceOptions = {},
+) {
   const admin = { ADMIN_PORT: String(await freePort()) };
   const topology = {
     REDIS_TYPE: servers.length > 1 ? 'CLUSTER' : 'SINGLE',

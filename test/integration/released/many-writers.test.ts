@@ -4,12 +4,9 @@ import { createLimitsDirectory } from '../../config/support.ts';
 import { connect } from '../../customers/store/connect.ts';
 import { createStore, listRecords, writeAsFleet } from '../../customers/store/fixture.ts';
 import { startCustomerReplica } from '../../customers/store/replica-process.ts';
-import { startOwnRedis } from '../../support/admin-replica.ts';
-import {
-  describeWithReleased,
-  describeWithReleasesSince,
-  PREVIOUS_RELEASE,
-} from '../../support/programs.ts';
+import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
+import { testStoredData } from './recordings.ts';
 
 const RECOVERY_OR_LOSS = /restored|\blost\b|discarded|out of sync/;
 
@@ -55,24 +52,27 @@ describeWithReleased(PREVIOUS_RELEASE, 'a mixed fleet with over 32 writers', (ma
   });
 });
 
-describeWithReleasesSince('0.11.0', 'the stored data of over 32 writers', (main) => {
-  test('opens from Redis, and from a snapshot that restores a replaced Redis', async () => {
-    const { port: redisPort } = await startOwnRedis();
-    const { redis, caller } = connect(redisPort);
-    const before = await writeAsFleet(caller, 40, 'user=before');
-    const env = { SNAPSHOT_DIR: createLimitsDirectory() };
-    const old = await startCustomerReplica({ redisPort, main, env });
+testStoredData('its records of over 32 writers open from Redis, and from a snapshot', {
+  name: 'many-writers',
+  async write({ redisPort, directory }, main) {
+    await writeAsFleet(connect(redisPort).caller, 40, 'user=before');
+    const old = await startCustomerReplica({ redisPort, main, env: { SNAPSHOT_DIR: directory } });
     // A write makes the release store the whole version vector in its own format.
     await old.set('user=old', '7');
     await old.awaitLimits({ before39: 5, old: 7 });
     await old.service.stop();
-    const stored = { ...before, 'user=old': '7' };
+  },
+  async open({ redisPort, directory }) {
+    const { redis, caller } = connect(redisPort);
+    const before = Array.from({ length: 40 }, (_, index) => [`user=before${index}`, '5']);
+    const stored = { ...Object.fromEntries(before), 'user=old': '7' };
     expect(await listRecords(createStore(caller))).toEqual(stored);
     await redis.flushall();
     const after = await writeAsFleet(caller, 40, 'user=after');
 
-    await startCustomerReplica({ redisPort, env });
+    const files = { 'shop.yaml': 'domain: shop\ndescriptors: []\n' };
+    await startAdminReplica({ files, redisPort, env: { SNAPSHOT_DIR: directory } });
 
     await expect.poll(() => listRecords(createStore(caller))).toEqual({ ...stored, ...after });
-  });
+  },
 });

@@ -2,6 +2,8 @@
  * Upgrades and rolls back a quota group one replica at a time, keeping the data directories. The release leads this
  * version and follows it. With FAULTS=long, the group also has a lessee.
  */
+
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { isLong } from '../../faults/profile.ts';
 import { Fleet, type Replica, redisEnv, waitForMetric } from '../../faults/quota/fleet.ts';
@@ -9,12 +11,9 @@ import { expectSound } from '../../faults/quota/group-guarantees.ts';
 import { LibraryCaller } from '../../faults/quota/library-caller.ts';
 import { until } from '../../support/child.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import {
-  describeWithReleased,
-  describeWithReleasesSince,
-  PREVIOUS_RELEASE,
-} from '../../support/programs.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
+import { type Storage, testStoredData } from './recordings.ts';
 
 const READY_MS_MAX = 60_000;
 /** The test starts its replicas in sequence, which is slow on a busy machine. */
@@ -146,31 +145,32 @@ describeWithReleased(PREVIOUS_RELEASE, 'one group with replicas of two versions'
   );
 });
 
-describeWithReleasesSince('0.1.0', 'the data directories of a stopped group', (main) => {
-  test(
-    'open with the hits that the release allowed, and share one group ID',
-    async () => {
-      // 0.11.0 and earlier would send a voter's IP address as SNI, which Node refuses.
-      const peerName = 'localhost';
-      await using fleet = await Fleet.start({
-        voters: 3,
-        lessees: 0,
-        files: FILES,
-        main,
-        peerName,
-      });
-      const admitted = await checkAllReplicas(fleet);
-      for (const replica of fleet.replicas) {
-        await replica.stop();
-        replica.main = undefined;
-      }
-      await Promise.all(fleet.replicas.map((replica) => replica.start()));
-      await expectRemainder(fleet, admitted + (await checkAllReplicas(fleet)));
-      // The directories of 0.6.0 and earlier have no ID until this version opens them.
-      const readIds = () => new Set(fleet.voters.map((voter) => voter.readGroupId()));
-      await until(readIds, (ids) => ids.size === 1 && !ids.has(null), READY_MS_MAX);
-      for (const { log } of fleet.voters) expect(log).not.toContain('wrong data directory');
-    },
-    TEST_MS_MAX,
-  );
+const VOTERS = 3;
+
+function startStoredGroup({ directory, clockEnv }: Storage, main?: string): Promise<Fleet> {
+  return Fleet.start({
+    voters: VOTERS,
+    lessees: 0,
+    files: FILES,
+    env: () => clockEnv,
+    getDataDirectory: (id) => join(directory, id),
+    ...(main !== undefined && { main }),
+  });
+}
+
+testStoredData('its voters open with the hits that they allowed, and share one group ID', {
+  name: 'voters',
+  async write(storage, main) {
+    await using fleet = await startStoredGroup(storage, main);
+    await checkAllReplicas(fleet);
+    for (const replica of fleet.replicas) await replica.stop();
+  },
+  async open(storage) {
+    await using fleet = await startStoredGroup(storage);
+    await expectRemainder(fleet, HITS * VOTERS + (await checkAllReplicas(fleet)));
+    // The directories of 0.6.0 and earlier have no ID until this version opens them.
+    const readIds = () => new Set(fleet.voters.map((voter) => voter.readGroupId()));
+    await until(readIds, (ids) => ids.size === 1 && !ids.has(null), READY_MS_MAX);
+    for (const { log } of fleet.voters) expect(log).not.toContain('wrong data directory');
+  },
 });

@@ -6,15 +6,13 @@ import { expect, test } from 'vitest';
 import { until } from '../../support/child.ts';
 import { findCli } from '../../support/cli-script.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
-import {
-  describeWithReleased,
-  describeWithReleasesSince,
-  PREVIOUS_RELEASE,
-} from '../../support/programs.ts';
+import { startInProcessService } from '../../support/in-process-service.ts';
+import { describeWithReleased, PREVIOUS_RELEASE } from '../../support/programs.ts';
 import { startClusterFixture } from '../../support/redis/cluster-fixture.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
 import { SERVICE_MAIN, startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
+import { type Storage, testStoredData } from './recordings.ts';
 
 const LIMIT = 4;
 const limit = (unit: string): string =>
@@ -22,8 +20,6 @@ const limit = (unit: string): string =>
 const UNITS = ['minute', 'hour', 'day', 'week', 'month', 'year'];
 /** Longer than the 6 calls for one counter take. */
 const ROOM_SECONDS = 5;
-/** Longer than two replicas take to start, one after the other. */
-const RESTART_SECONDS = 30;
 
 /** Covers every way in which a release builds a key or charges a counter. */
 const FILES = {
@@ -200,20 +196,41 @@ function expectOneRedis(releasedMain: string): void {
 
 describeWithReleased(PREVIOUS_RELEASE, 'one Redis with replicas of two versions', expectOneRedis);
 
-describeWithReleasesSince('0.1.0', 'the counters of a stopped release', (released, release) => {
-  const [files, all] =
-    release === '0.1.0' ? [FILES, REQUESTS] : [FILES_WITH_KINDS, REQUESTS_WITH_KINDS];
-  // A minute could end during the restart.
-  const requests = all.filter(([, text]) => !text.startsWith('minute='));
-  test.each(SETUPS)('%s: are continued', async (_name, start, settings) => {
-    await using redis = await start();
-    await ensureTimeInWindow(3600, RESTART_SECONDS);
-    const options = { files, redisPort: redis.port, env: buildEnv(redis, settings) };
-    for (const [index, main] of [released, undefined].entries()) {
-      await using service = await startService({ ...options, main });
-      using client = new RlsClient(service.ports.grpc);
-      for (const [domain, text] of requests)
-        expect(await check(client, buildRequest(domain, text)), text).toBe(EXPECTED[index]);
-    }
+/** A minute could end during the restart. */
+const STORED_REQUESTS = REQUESTS_WITH_KINDS.filter(([, text]) => !text.startsWith('minute='));
+
+for (const [name, settings] of [
+  ['counters', {}],
+  ['reference-counters', { KEY_FORMAT: 'reference' }],
+  ['cluster-counters', {}],
+] as const) {
+  const expectAnswers = async (
+    start: typeof startInProcessService,
+    { redisPort, env }: Storage,
+    requests: Requests,
+    expected: string,
+  ): Promise<void> => {
+    const options = { files: FILES_WITH_KINDS, redisPort, env: { ...env, ...settings } };
+    await using service = await start(options);
+    using client = new RlsClient(service.ports.grpc);
+    for (const [domain, text] of requests)
+      expect(await check(client, buildRequest(domain, text)), text).toBe(expected);
+  };
+  testStoredData(`its ${name} are continued`, {
+    name,
+    isCluster: name === 'cluster-counters',
+    write: (storage, main) =>
+      expectAnswers(
+        (options) => startService({ ...options, main }),
+        storage,
+        STORED_REQUESTS,
+        'OK 3',
+      ),
+    open: (storage, release) => {
+      const stored = STORED_REQUESTS.filter(
+        ([domain]) => domain !== 'kinds' || release !== '0.1.0',
+      );
+      return expectAnswers(startInProcessService, storage, stored, 'OK 2');
+    },
   });
-});
+}
