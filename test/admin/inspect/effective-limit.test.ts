@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
+import { startReplica } from '../../support/replica-pair.ts';
 
 const LIMITS =
   'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: day, requests_per_unit: 5 } }]\n';
@@ -50,4 +51,15 @@ test("explain names the customer's plan that sets a limit", { tags: 'slow' }, as
     'limit: 9 per day',
     "customer's own limit: 9/day, instead of 5/day in the limits file",
   ]);
+});
+
+test('explain says that a value is also counted elsewhere only if that counter has hits', async () => {
+  const limit = 'rate_limit: { unit: year, requests_per_unit: 5 }';
+  const { weir, allowed } = await startReplica(`domain: shop
+descriptors: [{ key: remote_address, ${limit} }, { key: masked_remote_address, ${limit} }]`);
+  const readAlternative = async () => (await weir('explain', 'shop', '192.0.2.7'))[2];
+  await allowed('remote_address=192.0.2.7', 6);
+  expect(await readAlternative()).toBe('It also matches masked_remote_address=192.0.2.7/32.');
+  await allowed('masked_remote_address=192.0.2.7/32', 1);
+  expect(await readAlternative()).toBe('It is also counted as masked_remote_address=192.0.2.7/32.');
 });
