@@ -245,11 +245,12 @@ export class UsageListing {
     if (source === null || typeof source === 'string') return source;
     const isRecording = isSelected && owner.rule.options.keptPeriods !== undefined;
     const notes = listNotes(usage, isRecording);
+    const { limit, plan } = this.#selectTerms(usage, source);
+    if (isGuess(usage, source, { limit, plan })) notes.push('plan_unknown');
     if (isSelected && isFromOtherLimit(terms, owner.rule)) notes.push('limit_changed');
     const hasTotals = isRecorded(totals) || isRecording;
     if (hasTotals) notes.push(...this.#completeness.listNotes(period));
     if (query.month !== '' && period.isOpen) notes.push('period_open');
-    const { limit, plan } = this.#selectTerms(usage, source);
     const { rejected, unread, canceled, replanned } = totals;
     const refunded = Math.max(0, totals.refunded - canceled);
     const allowed = Math.max(0, computeAllowed(totals));
@@ -332,6 +333,16 @@ function isFromOtherLimit(terms: Terms | null, rule: Rule): boolean {
   return names.length > 0 && !names.includes(rule.name) && !names.includes(rule.descriptorPath);
 }
 
+/** Whether a finished period shows today's terms, and a plan, a record or an override may have given it others. */
+function isGuess(
+  { period, totals, terms }: CustomerUsage,
+  source: Rule | Terms,
+  { limit, plan }: Pick<Terms, 'limit' | 'plan'>,
+): boolean {
+  if (terms !== null || 'plan' in source || period.isOpen || !isRecorded(totals)) return false;
+  return source.plans !== null || plan !== '' || limit !== source.limit.capacity;
+}
+
 function isRecorded({ allowed, rejected, refunded }: Totals): boolean {
   return allowed + rejected + refunded > 0;
 }
@@ -344,6 +355,5 @@ function listNotes(
   if (!isRecorded(totals)) return isRecording ? [...notes, 'unrecorded_hits'] : [];
   const all = [...notes];
   if (!isRecording && (period.isOpen || terms === null)) all.push('limit_changed');
-  if (terms === null && !period.isOpen) all.push('plan_unknown');
   return all;
 }

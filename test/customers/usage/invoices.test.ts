@@ -299,11 +299,9 @@ describeWithEachClock('in Redis', (redisClock) => {
     ];
     expect(await listRows('current')).toEqual(rows);
     await moveTo('2027-01-20T00:00:00Z');
-    expect(await listRows('2026-12')).toEqual(rows.map((row) => `${row} plan_unknown`));
+    expect(await listRows('2026-12')).toEqual(rows);
     await edit(rules.replace('Calcutta', 'Tokyo'));
-    expect(await listRows('previous')).toEqual(
-      rows.map((row) => `${row} limit_changed plan_unknown`),
-    );
+    expect(await listRows('previous')).toEqual(rows.map((row) => `${row} limit_changed`));
   });
 });
 

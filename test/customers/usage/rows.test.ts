@@ -210,6 +210,31 @@ test("a row with a request's own limit stays on the bill after its customer is e
   ]);
 });
 
+test("a finished row without recorded terms has a note only if today's terms may differ", async () => {
+  const plans = formatRule(
+    'key: customer, value: vip',
+    'vip',
+    ', keep_periods: 2, plans: { pro: 20 }',
+  );
+  const besidePlans = `  - key: customer
+    value: pro
+    rate_limits:
+      - { name: daily, unit: day, requests_per_unit: 10, keep_periods: 2 }
+      - { name: burst, unit: hour, requests_per_unit: 5, plans: { pro: 9 } }
+`;
+  const { store, moveTo, listRows, weir } = await setUp(DAILY + plans + besidePlans);
+  for (const customer of ['ann', 'big', 'pro', 'vip']) await store(customer, 'allowed=1');
+  await moveTo('2028-03-02');
+  await weir('customer', 'set', 'shop', 'customer=big', '--limit', '50', '--reason', 'test');
+  await weir('customer', 'set', 'shop', 'customer=pro', '--plan', 'pro', '--reason', 'test');
+  expect(await listRows('previous', 'daily')).toEqual([
+    `ann ${ONE_HIT}`,
+    'big allowed=1 rejected=0 refunded=0 limit=50 plan_unknown',
+    `pro ${ONE_HIT} pro plan_unknown`,
+  ]);
+  expect(await listRows('previous', 'vip')).toEqual([`vip ${ONE_HIT} plan_unknown`]);
+});
+
 test('a row without recorded terms goes to the limit that counts it, or else to one of its shape', async () => {
   const vip = formatRule('key: customer, value: vip', 'vip');
   const free = '  - { key: customer, value: free, rate_limit: { name: daily, unlimited: true } }\n';
@@ -222,10 +247,7 @@ test('a row without recorded terms goes to the limit that counts it, or else to 
   expect(await listRows('current', 'hourly')).toEqual(['listing: limit_changed']);
   expect(await listRows('current', 'teams')).toEqual([]);
   await moveTo('2028-03-02');
-  expect(await listRows('previous', 'daily')).toEqual([
-    `ann ${ONE_HIT} plan_unknown`,
-    `${unowned} plan_unknown`,
-  ]);
+  expect(await listRows('previous', 'daily')).toEqual([`ann ${ONE_HIT}`, unowned]);
   // Without terms, nothing says whether rejected hits were charged.
   await store('ann', 'rejected=1 refunded=1');
   expect((await listRows('previous', 'daily'))[0]).toContain('refunded_rejections');
