@@ -13,6 +13,7 @@ import {
 } from '../check/limits/prediction/simulated-fleet.ts';
 import { readCodeBlock } from '../support/docs/code-blocks.ts';
 import { findRecipe } from '../support/docs/limits-page.ts';
+import { startReplica } from '../support/replica-pair.ts';
 
 const PAGE = 'guides/everyday-limits.md';
 const START_MS = Date.UTC(2026, 5, 1);
@@ -82,4 +83,28 @@ test.each([
   const { code, output } = await checkEdit([...others, trial], [...others, enforced]);
   expect(code).toBe(0);
   expect(output.join('\n')).toMatch(/would have rejected 1\d%/);
+});
+
+test("with plans, the history cannot predict the edit, and the page's query gives the share", async () => {
+  const [now, trial] = [
+    { ...NOW, plans: { pro: 500 } },
+    { ...TRIAL, plans: { pro: 50 } },
+  ];
+  const { output } = await checkEdit(
+    [now, trial],
+    [{ ...FIRST_EDIT[0], plans: trial.plans }, trial],
+  );
+  expect(output.join('\n')).toContain('cannot predict this edit');
+
+  const limits = { domain: 'shop', descriptors: [{ key: 'user', rate_limits: [now, trial] }] };
+  const { allowed, metrics } = await startReplica(stringify(limits), { windowSeconds: 60 });
+  expect(await allowed('user=ann', 25)).toBe(25);
+  const samples = (await metrics()).split('\n');
+  const query = readCodeBlock(PAGE, 'outcome="shadowed"');
+  const sums = [...query.matchAll(/(\w+\{)(.*?)\}/g)].map(([, name = '', labels = '']) =>
+    samples
+      .filter((line) => [name, ...labels.split(', ')].every((part) => line.includes(part)))
+      .reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0),
+  );
+  expect(sums).toEqual([5, 25]);
 });
