@@ -318,7 +318,7 @@ export function fromHistory(commit, repository, folder, program) {
     const [npm, args] = buildNpmCommand([
       ...flags,
       '--no-fund',
-      // The releases share most of their packages with this checkout.
+      // A release shares most of its packages with this checkout.
       '--prefer-offline',
       '--loglevel=error',
       '--prefix',

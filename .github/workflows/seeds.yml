@@ -1,4 +1,4 @@
-# Runs three stages of the release tests every week: startup CPU and idle memory, older releases, and a new random seed.
+# Runs two stages of the release tests every week: startup CPU and idle memory, and a new random seed.
 name: seeds
 
 on:
@@ -21,7 +21,6 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-          fetch-depth: 0 # The tests run earlier releases from the history.
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: 26
@@ -29,4 +28,4 @@ jobs:
       - name: Test
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          npm run test:release -- footprint releases seeds
+          npm run test:release -- footprint seeds

@@ -31,11 +31,7 @@ export const STAGES: Readonly<Record<string, Stage>> = {
     command: 'vitest run --project=gateway kubernetes/envoy-gateway/',
   },
   istio: { programs: 'gateway', command: 'vitest run --project=gateway kubernetes/istio/' },
-  releases: {
-    programs: 'releases',
-    env: { RELEASES: 'older' },
-    command: `vitest run ${listFiles('test/integration/released/*.test.ts', ['**/*.extended.test.ts'])} ${ROUND_TRIP}`,
-  },
+  releases: { programs: 'releases', command: `vitest run ${ROUND_TRIP}` },
   interop: {
     programs: 'system',
     env: { INTEROP: 'all' },

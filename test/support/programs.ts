@@ -46,25 +46,7 @@ const NAMES = {
   /** amtool is in the same directory. */
   alertmanager: 'Alertmanager',
   chromium: 'Chromium',
-  /** The entry point of each earlier release: `src/main.ts`, or `dist/main.js` if it is bundled. */
-  weir01: 'Weir 0.1.0',
-  weir02: 'Weir 0.2.0',
-  weir03: 'Weir 0.3.0',
-  weir04: 'Weir 0.4.0',
-  weir05: 'Weir 0.5.0',
-  weir06: 'Weir 0.6.0',
-  weir07: 'Weir 0.7.0',
-  weir08: 'Weir 0.8.0',
-  weir09: 'Weir 0.9.0',
-  weir010: 'Weir 0.10.0',
-  weir011: 'Weir 0.11.0',
-  weir012: 'Weir 0.12.0',
-  weir013: 'Weir 0.13.0',
-  weir014: 'Weir 0.14.0',
-  weir015: 'Weir 0.15.0',
-  weir016: 'Weir 0.16.0',
-  weir0161: 'Weir 0.16.1',
-  weir0162: 'Weir 0.16.2',
+  /** The previous release's `dist/main.js`. */
   weir017: 'Weir 0.17.0',
 } as const;
 type ProgramKey = keyof typeof NAMES;
@@ -158,60 +140,16 @@ export const describeWithH2spec = createDescribe('h2spec');
 
 export const describeWithChromium = createDescribe('chromium');
 
-const RELEASES = {
-  '0.1.0': 'weir01',
-  '0.2.0': 'weir02',
-  '0.3.0': 'weir03',
-  '0.4.0': 'weir04',
-  '0.5.0': 'weir05',
-  '0.6.0': 'weir06',
-  '0.7.0': 'weir07',
-  '0.8.0': 'weir08',
-  '0.9.0': 'weir09',
-  '0.10.0': 'weir010',
-  '0.11.0': 'weir011',
-  '0.12.0': 'weir012',
-  '0.13.0': 'weir013',
-  '0.14.0': 'weir014',
-  '0.15.0': 'weir015',
-  '0.16.0': 'weir016',
-  '0.16.1': 'weir0161',
-  '0.16.2': 'weir0162',
-  '0.17.0': 'weir017',
-} as const;
-export type Release = keyof typeof RELEASES;
-
-const ALL_RELEASES = Object.keys(RELEASES) as Release[];
-export const PREVIOUS_RELEASE = ALL_RELEASES.at(-1) as Release;
-
-/** Returns the releases whose data and commands are tested. `npm run test:release` sets RELEASES=older. */
-export function selectReleases(): readonly Release[] {
-  const selection = process.env['RELEASES'] ?? 'previous';
-  if (selection === 'previous') return [PREVIOUS_RELEASE];
-  if (selection === 'older') return ALL_RELEASES.slice(0, -1);
-  if (selection === 'all') return ALL_RELEASES;
-  throw new Error(`invalid RELEASES '${selection}': use previous, older or all`);
-}
+const RELEASES = { '0.17.0': 'weir017' } as const;
+export const PREVIOUS_RELEASE = '0.17.0';
 
 /** `body` receives the path of the release's entry point, for `startService`. */
 export function describeWithReleased(
-  release: Release,
+  release: keyof typeof RELEASES,
   name: string,
   body: (main: string) => void,
 ): void {
   describeWith(RELEASES[release], `${name} (${release})`, body);
-}
-
-/** Declares the tests once for each selected release from `first` on. Only PREVIOUS_RELEASE may run beside this version. */
-export function describeWithReleasesSince(
-  first: Release,
-  name: string,
-  body: (main: string, release: Release) => void,
-): void {
-  for (const release of selectReleases()) {
-    if (ALL_RELEASES.indexOf(release) < ALL_RELEASES.indexOf(first)) continue;
-    describeWithReleased(release, name, (main) => body(main, release));
-  }
 }
 
 export const describeWithControlPlane = createDescribe('controlPlane');

@@ -44,8 +44,6 @@ export interface FleetOptions {
   readonly env?: (replica: number) => Readonly<Record<string, string>>;
   /** The default is loopback without partitions. Peers on other addresses do not use TLS. */
   readonly network?: Network;
-  /** Lists every voter under this name instead of its address. */
-  readonly peerName?: string;
   /** The initial ServiceOptions.main of every replica. */
   readonly main?: string;
   /** Overrides a voter's data directory. */
@@ -279,13 +277,13 @@ async function createReplicas(options: FleetOptions, root: string): Promise<Repl
 async function formatPeers(
   from: number,
   voterPorts: readonly number[],
-  { network, peerName }: FleetOptions,
+  { network }: FleetOptions,
 ): Promise<string> {
   const peers: string[] = [];
   for (const [to, port] of voterPorts.entries()) {
     const { peerHost } = network?.getLocation(to) ?? LOOPBACK;
     const reached = (await network?.route(from, to, port)) ?? port;
-    peers.push(`voter-${to + 1}=${peerName ?? peerHost}:${reached}`);
+    peers.push(`voter-${to + 1}=${peerHost}:${reached}`);
   }
   return peers.join(',');
 }
