@@ -3,6 +3,7 @@
 import { formatCount } from '../../core/format-count.ts';
 import type { ServiceProblem } from '../../core/problem-kinds.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
+import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { FAILURE_MODES, type FailureMode } from '../../core/verdict/failure-mode.ts';
 import type { ReplicaReport } from '../replica/live.ts';
 
@@ -13,24 +14,38 @@ const EFFECTS: Readonly<Record<FailureMode, string>> = {
   error: "returning errors, so Envoy's failure_mode_deny decides",
 };
 
-/** Returns one notice per failure mode in use. Leased limits are left out, because they do not need Redis. */
+/** With several processes, none knows how many requests are in flight (degrade.ts). */
+const CONCURRENCY_EFFECT = 'not enforced, unless Weir runs as a single process';
+
+/**
+ * Returns one notice per failure mode in use. Leased limits are left out, because they do not need Redis. So are limits in
+ * shadow mode, unless they return errors.
+ */
 export function buildOutageNotices(
   ruleSet: RuleSet | null,
   canSeeDomain: (domain: string) => boolean,
 ): ServiceProblem[] {
-  const counts = { local: 0, open: 0, closed: 0, error: 0 };
+  const counts = { local: 0, open: 0, closed: 0, error: 0, concurrent: 0 };
   for (const { domain, rules } of ruleSet?.domains.values() ?? []) {
     if (!canSeeDomain(domain)) continue;
-    for (const { limit, tally } of rules)
-      if (tally !== null && !limit.isLeased) counts[limit.failureMode] += 1;
+    for (const { limit, tally, shadowMode } of rules) {
+      const mode = limit.failureMode;
+      if (tally === null || limit.isLeased || (shadowMode && mode !== 'error')) continue;
+      // A limit of 0 rejects without any count.
+      const hasSlots = isConcurrencyWindow(limit.window) && limit.capacity > 0;
+      counts[mode === 'local' && hasSlots ? 'concurrent' : mode] += 1;
+    }
   }
-  return FAILURE_MODES.filter((mode) => counts[mode] > 0).map((mode) => {
-    const subject = `${formatCount(counts[mode], 'limit')} ${counts[mode] === 1 ? 'is' : 'are'}`;
-    return {
-      text: `without Redis, ${subject} ${EFFECTS[mode]} (mode ${mode})`,
+  const groups = [
+    ...FAILURE_MODES.map((mode) => [counts[mode], 'limit', EFFECTS[mode], mode] as const),
+    [counts.concurrent, 'concurrency limit', CONCURRENCY_EFFECT, 'local'] as const,
+  ];
+  return groups
+    .filter(([count]) => count > 0)
+    .map(([count, noun, effect, mode]) => ({
+      text: `without Redis, ${formatCount(count, noun)} ${count === 1 ? 'is' : 'are'} ${effect} (mode ${mode})`,
       kind: 'redis_unavailable',
-    };
-  });
+    }));
 }
 
 /**

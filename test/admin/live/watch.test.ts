@@ -141,6 +141,12 @@ test('says which limits are still enforced during a Redis outage', { tags: 'slow
       `  - { key: k${index}, on_store_failure: ${mode}, rate_limit: { unit: day, requests_per_unit: 1 } }\n`,
   );
   const unlimited = '  - { key: free, rate_limit: { unlimited: true } }\n';
+  const trial = 'shadow_mode: true, rate_limit: { unit: day, requests_per_unit: 1 }';
+  rules.push(
+    '  - { key: slots, concurrent: { requests: 4, expires: 1m } }\n',
+    `  - { key: trial, ${trial} }\n`,
+    `  - { key: failing, on_store_failure: error, ${trial} }\n`,
+  );
   const files = { 'shop.yaml': `domain: shop\ndescriptors:\n${rules.join('')}${unlimited}` };
   const redis = await startOwnRedis();
   const replica = await startAdminReplica({ files, redisPort: redis.port });
@@ -151,10 +157,14 @@ test('says which limits are still enforced during a Redis outage', { tags: 'slow
     (lines) => lines.length > 0,
   );
   expect(notices.map(String).toSorted()).toEqual([
+    '! without Redis, 1 concurrency limit is not enforced, unless Weir runs as a single process (mode local). See docs/runbooks.md#redis',
     '! without Redis, 1 limit is failing closed, so requests are rejected (mode closed). See docs/runbooks.md#redis',
     '! without Redis, 1 limit is not enforced, so requests are allowed (mode open). See docs/runbooks.md#redis',
-    "! without Redis, 1 limit is returning errors, so Envoy's failure_mode_deny decides (mode error). See docs/runbooks.md#redis",
     '! without Redis, 2 limits are enforced approximately, in the memory of the replicas (mode local). See docs/runbooks.md#redis',
+    "! without Redis, 2 limits are returning errors, so Envoy's failure_mode_deny decides (mode error). See docs/runbooks.md#redis",
+  ]);
+  expect([await replica.check('trial', 'a'), await replica.check('failing', 'a')]).toEqual([
+    200, 400,
   ]);
 });
 
