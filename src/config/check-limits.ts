@@ -138,11 +138,9 @@ export class CheckedLimits {
 
   /** Parses the file's text, or its last valid text if the file was reverted. The file must have been readable. */
   parse(file: string): ParsedLimits {
-    const cached = this.#parsed.get(file);
-    if (cached !== undefined) return cached;
-    const parsed = parseLimits(file, this.#texts.get(file) as string, this.#calendarUnits);
-    this.#parsed.set(file, parsed);
-    return parsed;
+    return this.#parsed.getOrInsertComputed(file, () =>
+      parseLimits(file, this.#texts.get(file) as string, this.#calendarUnits),
+    );
   }
 
   getText(file: string): string {

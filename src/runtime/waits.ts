@@ -3,10 +3,8 @@ import type { DurationMs } from '../core/time.ts';
 
 /** Resolves to the result of `work`, or to undefined after `ms`. Does not cancel the work. */
 export async function awaitWithin<T>(work: Promise<T>, ms: DurationMs): Promise<T | undefined> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<undefined>((resolve) => {
-    timer = setTimeout(resolve, ms, undefined);
-  });
+  const { promise: timeout, resolve } = Promise.withResolvers<undefined>();
+  const timer = setTimeout(resolve, ms, undefined);
   try {
     return await Promise.race([work, timeout]);
   } finally {
@@ -21,14 +19,12 @@ export async function pause(ms: DurationMs, signal: AbortSignal | undefined): Pr
 
 /** `finish(null)` resolves `started`, and a text or the timeout rejects it. Only the first outcome has an effect. */
 export function awaitStart(timeoutMs: DurationMs, describeTimeout: () => string) {
-  let finish!: (failure: string | null) => void;
-  const started = new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(() => finish(describeTimeout()), timeoutMs);
-    finish = (failure) => {
-      clearTimeout(timer);
-      if (failure === null) resolve();
-      else reject(new Error(failure));
-    };
-  });
+  const { promise: started, resolve, reject } = Promise.withResolvers<void>();
+  const timer = setTimeout(() => finish(describeTimeout()), timeoutMs);
+  const finish = (failure: string | null): void => {
+    clearTimeout(timer);
+    if (failure === null) resolve();
+    else reject(new Error(failure));
+  };
   return { started, finish };
 }

@@ -170,8 +170,7 @@ export class ReferencePage {
       }
       return;
     }
-    const targets = this.#targets.get(rule) ?? [];
-    this.#targets.set(rule, targets);
+    const targets = this.#targets.getOrInsertComputed(rule, () => []);
     for (const [index, field] of RULE_FIELDS.entries()) {
       if (stats[field] === 0) continue;
       if (targets[index] === undefined) {

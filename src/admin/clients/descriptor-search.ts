@@ -185,8 +185,5 @@ function selectsNode(node: RuleNode, value: string): boolean {
 
 function memoize<T>(compute: (text: string) => T): (text: string) => T {
   const results = new Map<string, T>();
-  return (text) => {
-    if (!results.has(text)) results.set(text, compute(text));
-    return results.get(text) as T;
-  };
+  return (text) => results.getOrInsertComputed(text, compute);
 }

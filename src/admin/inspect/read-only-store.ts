@@ -57,8 +57,7 @@ export class Reads {
       if (result === undefined) throw new Error(`no reply from Redis in ${READS_MS_MAX} ms`);
       return result;
     };
-    if (!this.#started.has(id)) this.#started.set(id, run());
-    return this.#started.get(id) as Promise<T>;
+    return this.#started.getOrInsertComputed(id, run) as Promise<T>;
   }
 
   /** With `requiresQuota`, an exhausted counter reports when a hit fits, and otherwise when all quota is back. */

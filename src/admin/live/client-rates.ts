@@ -100,8 +100,7 @@ export class ClientRates {
     const periods = [...this.#past, this.#current];
     const sums = new Map<string, Map<number, Row>>();
     for (const [domain, { rows }] of periods.flatMap(({ domains }) => [...domains])) {
-      const own = sums.get(domain) ?? new Map<number, Row>();
-      sums.set(domain, own);
+      const own = sums.getOrInsertComputed(domain, () => new Map());
       for (const [hash, { client, amount }] of rows)
         own.set(hash, { client, amount: amount + (own.get(hash)?.amount ?? 0) });
     }

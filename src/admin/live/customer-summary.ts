@@ -124,12 +124,10 @@ async function scan(
     // A record that covers longer descriptors has no single node, but equal sets of rules are one array.
     const isCustomerKey = entries.length === 1 && entries[0]?.key === rules?.customerKey;
     const node = isCustomerKey ? findCustomerRules(rules, entries) : findNode(rules, entries);
-    let groups = nodes.get(node);
-    if (groups === undefined) {
+    const groups = nodes.getOrInsertComputed(node, () => {
       const nodeRules = node === null ? [] : findCustomerRules(rules, entries);
-      groups = { rules: nodeRules, byRecord: new Map(), byGroupKey: new Map() };
-      nodes.set(node, groups);
-    }
+      return { rules: nodeRules, byRecord: new Map(), byGroupKey: new Map() };
+    });
     let group = groups.byRecord.get(record);
     if (group === undefined) {
       group = ensureGroup(summary.groups, groups, entries, record);

@@ -87,9 +87,7 @@ export class LeftoverMonitor {
         if (index % RULES_PER_STEP === 0) await pace();
         const change = this.#deps.overrides.active.findRuleChange(domain, rule);
         if (change === undefined || rule.unlimited) continue;
-        const limits = byChange.get(change) ?? [];
-        limits.push({ domain, rule });
-        byChange.set(change, limits);
+        byChange.getOrInsertComputed(change, () => []).push({ domain, rule });
       }
     }
     return byChange;

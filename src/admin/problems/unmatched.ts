@@ -69,8 +69,9 @@ async function describeUnknownKeys(
 ): Promise<(() => string) | null> {
   // The log has no keys for requests that arrived before their domain was defined.
   if (keys.length === 0) return null;
-  if (!sequencesByDomain.has(rules)) sequencesByDomain.set(rules, listKeySequences(rules.root));
-  const sequences = await sequencesByDomain.get(rules);
+  const sequences = await sequencesByDomain.getOrInsertComputed(rules, () =>
+    listKeySequences(rules.root),
+  );
   const sent = keys.join();
   if (!sequences || sequences.has(sent)) return null;
   return () => {

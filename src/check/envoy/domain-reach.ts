@@ -153,8 +153,7 @@ export class DomainReach {
     const groups = new Map<string, RuleNode[]>();
     for (const child of node.children()) {
       const key = child.spec.kind === NodeKind.KEY_WILDCARD ? ANY_KEY : child.spec.key;
-      if (!groups.has(key)) groups.set(key, []);
-      groups.get(key)?.push(child);
+      groups.getOrInsertComputed(key, () => []).push(child);
     }
     this.#childrenByKey.set(node, groups);
     return groups;

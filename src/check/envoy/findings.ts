@@ -82,14 +82,13 @@ export class Findings {
   }
 
   #add(report: Report): void {
-    const reports = this.#reports.get(report.source) ?? new Map();
-    this.#reports.set(report.source, reports.set(report.message, report));
+    this.#reports.getOrInsertComputed(report.source, () => new Map()).set(report.message, report);
     this.#codes.add(report.code);
   }
 
   /** Records that a route lists or uses `source`. */
   addRoute(source: Source, route: string): void {
-    this.#routes.set(source, (this.#routes.get(source) ?? new Set<string>()).add(route));
+    this.#routes.getOrInsertComputed(source, () => new Set()).add(route);
   }
 
   has(code: Code): boolean {
@@ -102,9 +101,7 @@ export class Findings {
     for (const report of [...this.#reports.values()].flatMap((own) => [...own.values()])) {
       const first = this.#resolve(report, isAllowed);
       const id = [first.file, first.isAllowed, first.message].join('\0');
-      const group = groups.get(id) ?? { first, lines: new Set() };
-      group.lines.add(first.line);
-      groups.set(id, group);
+      groups.getOrInsertComputed(id, () => ({ first, lines: new Set() })).lines.add(first.line);
     }
     return [...groups.values()].map(({ first, lines: { size } }) =>
       size === 1 ? first : { ...first, message: `${first.message} (first of ${size} places)` },

@@ -205,8 +205,7 @@ export class Inventory {
   #addObject(object: Message): void {
     const kind = object.getText('kind');
     this.#objectCount++;
-    if (!this.#objects.has(kind)) this.#objects.set(kind, []);
-    this.#objects.get(kind)?.push(object);
+    this.#objects.getOrInsertComputed(kind, () => []).push(object);
     if (kind.endsWith('List')) this.#visit(object.get('items'), this.#shared);
     else if (kind === 'EnvoyFilter' || kind === 'EnvoyPatchPolicy') {
       this.#resourceCount++;

@@ -23,12 +23,9 @@ export type Locate = (offset: number) => Location;
 const camelCaseNames = new Map<string, string>();
 
 function toCamelCase(name: string): string {
-  let converted = camelCaseNames.get(name);
-  if (converted === undefined) {
-    converted = name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
-    camelCaseNames.set(name, converted);
-  }
-  return converted;
+  return camelCaseNames.getOrInsertComputed(name, () =>
+    name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase()),
+  );
 }
 
 export function toSnakeCase(name: string): string {

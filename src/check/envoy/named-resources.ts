@@ -27,8 +27,7 @@ export class NamedResources {
 
   add(resource: Message, place: Place): void {
     const name = resource.getText('name');
-    if (!this.#byName.has(name)) this.#byName.set(name, []);
-    this.#byName.get(name)?.push({ resource, place });
+    this.#byName.getOrInsertComputed(name, () => []).push({ resource, place });
   }
 
   /**

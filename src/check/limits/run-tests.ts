@@ -27,8 +27,9 @@ export function runTests(files: readonly LimitsFile[], limits: CheckedLimits): T
     const tests = readTests(file.file, file.text);
     count += tests.tests.length;
     if (tests.domain === '') return tests.problems;
-    const rules = domains.get(tests.domain) ?? compileTestedDomain(tests.domain, limits);
-    domains.set(tests.domain, rules);
+    const rules = domains.getOrInsertComputed(tests.domain, (name) =>
+      compileTestedDomain(name, limits),
+    );
     if (!('problem' in rules)) return [...tests.problems, ...runFile(tests, rules)];
     return [...tests.problems, createTestProblem(tests.domainPosition, 'domain', rules.problem)];
   });

@@ -36,7 +36,7 @@ export function compileDomains(
   const byDomain = new Map<string, ParsedLimits[]>();
   for (const file of files) {
     const name = file.domain ?? '';
-    byDomain.set(name, [...(byDomain.get(name) ?? []), file]);
+    byDomain.getOrInsertComputed(name, () => []).push(file);
   }
   return new Map(
     [...byDomain].map(([domain, domainFiles]) => [

@@ -200,7 +200,7 @@ export class PairSet {
   add(first: unknown, second: object | string | null): boolean {
     if (this.has(first, second)) return false;
     if (!this.#firstPartners.has(first)) this.#firstPartners.set(first, second);
-    else this.#otherPartners.set(first, (this.#otherPartners.get(first) ?? new Set()).add(second));
+    else this.#otherPartners.getOrInsertComputed(first, () => new Set()).add(second);
     return true;
   }
 }
@@ -209,8 +209,10 @@ function groupChildren(parents: Both<RuleNode | null>): Map<string, Both<Sibling
   const byKey = new Map<string, Both<Siblings>>();
   for (const side of [0, 1] as const) {
     for (const child of parents[side]?.children() ?? []) {
-      const siblings = byKey.get(child.spec.key) ?? [new Siblings(), new Siblings()];
-      byKey.set(child.spec.key, siblings);
+      const siblings = byKey.getOrInsertComputed(child.spec.key, () => [
+        new Siblings(),
+        new Siblings(),
+      ]);
       siblings[side].add(child);
     }
   }

@@ -50,10 +50,9 @@ export class SampleMatcher {
   step(parent: RuleNode | null, entry: Entry): RuleNode | null {
     if (parent === null) return null;
     if (parent.listWildcards(entry.key).length === 0) return parent.step(entry);
-    const results = this.#searches.get(parent) ?? new Map<string, RuleNode | null>();
+    const results = this.#searches.getOrInsertComputed(parent, () => new Map());
     const id = `${entry.key.length} ${entry.key}${entry.value}`;
-    if (!results.has(id)) this.#searches.set(parent, results.set(id, parent.step(entry)));
-    return results.get(id) ?? null;
+    return results.getOrInsertComputed(id, () => parent.step(entry));
   }
 
   match(entries: Entries): Match {

@@ -104,15 +104,12 @@ function groupFilesByDomain(
   invalidFiles: ReadonlySet<string>,
 ): ReadonlyMap<string, DomainFiles> {
   const filesByDomain = new Map<string, DomainFiles>();
-  const getFiles = (domain: string): DomainFiles => {
-    const domainFiles = filesByDomain.get(domain) ?? {
+  const getFiles = (domain: string): DomainFiles =>
+    filesByDomain.getOrInsertComputed(domain, () => ({
       valid: [],
       firstDuplicate: null,
       hasInvalid: false,
-    };
-    filesByDomain.set(domain, domainFiles);
-    return domainFiles;
-  };
+    }));
   for (const [domain, sources] of active) {
     if (sources.some(({ file }) => invalidFiles.has(file))) getFiles(domain).hasInvalid = true;
   }

@@ -13,11 +13,9 @@ import { describeExpectedValue, mayBeNull } from './fields.ts';
 const FIELDS_BY_LEVEL = new Map<Level, readonly Field[]>();
 
 function getFields(level: Level): readonly Field[] {
-  const cached = FIELDS_BY_LEVEL.get(level);
-  if (cached !== undefined) return cached;
-  const fields = FIELD_TABLE.filter((field) => getDescription(field, level) !== undefined);
-  FIELDS_BY_LEVEL.set(level, fields);
-  return fields;
+  return FIELDS_BY_LEVEL.getOrInsertComputed(level, () =>
+    FIELD_TABLE.filter((field) => getDescription(field, level) !== undefined),
+  );
 }
 
 export class ShapeCheck {

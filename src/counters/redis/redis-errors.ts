@@ -21,7 +21,7 @@ function indexByFirstWord(): ReadonlyMap<string, readonly [prefix: string, row: 
   );
   for (const [prefix, row] of prefixes.toSorted(([a], [b]) => b.length - a.length)) {
     const word = getFirstWord(prefix);
-    map.set(word, [...(map.get(word) ?? []), [prefix, row]]);
+    map.getOrInsertComputed(word, () => []).push([prefix, row]);
   }
   return map;
 }

@@ -22,9 +22,8 @@ const connections = new WeakMap<object, Map<number | null, Connection>>();
 /** Callers share a connection if they pass the same `owner`, the Redis settings from which `options` derive. */
 export function shareCommands(owner: object, options: RedisStoreOptions): SharedCommands {
   const slot = 'slot' in options.address ? options.address.slot : null;
-  const bySlot = connections.get(owner) ?? new Map<number | null, Connection>();
-  const connection = bySlot.get(slot) ?? createConnection(options);
-  connections.set(owner, bySlot.set(slot, connection));
+  const bySlot = connections.getOrInsertComputed(owner, () => new Map());
+  const connection = bySlot.getOrInsertComputed(slot, () => createConnection(options));
   const { commands, users } = connection;
   const user: SharedCommands = {
     call: (command, args) => commands.call(command, args),

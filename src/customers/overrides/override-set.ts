@@ -181,14 +181,7 @@ export function isSameDescriptor(a: Entries, b: Entries): boolean {
 /** Caches each override's text, because every change formats all overrides. Overrides are immutable. */
 function memoize(format: (override: Override) => string): (override: Override) => string {
   const texts = new WeakMap<Override, string>();
-  return (override) => {
-    let text = texts.get(override);
-    if (text === undefined) {
-      text = format(override);
-      texts.set(override, text);
-    }
-    return text;
-  };
+  return (override) => texts.getOrInsertComputed(override, format);
 }
 
 /** Identifies the target of an override: a domain, a rule or a descriptor. Each target has at most one override. */

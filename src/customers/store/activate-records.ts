@@ -21,8 +21,7 @@ export async function activateRecords(
   const count = (record: StoredRecord | undefined, step: 1 | -1): void => {
     if (record === undefined) return;
     const { domain, descriptor } = parseRecordName(record.name);
-    const counts = changes.get(domain) ?? new Map<string, number>();
-    changes.set(domain, counts);
+    const counts = changes.getOrInsertComputed(domain, () => new Map());
     countRecord(counts, descriptor, record.text, step);
   };
   for await (const pairs of previous.listDifferences(next)) {

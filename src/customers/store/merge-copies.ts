@@ -129,9 +129,7 @@ class Side {
       if (records === undefined) this.#importsById.set(id, intent);
       if (replaced !== undefined) replacements.set(JSON.stringify([replaced, fields]), intent);
       for (const record of records ?? []) {
-        const updates = this.#updatesByRecord.get(record) ?? [];
-        this.#updatesByRecord.set(record, updates);
-        updates.push(intent);
+        this.#updatesByRecord.getOrInsertComputed(record, () => []).push(intent);
       }
     }
     this.#replacements = [...replacements.values()];

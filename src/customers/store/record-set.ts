@@ -141,8 +141,7 @@ export class RecordSetBuilder {
 
   add(record: StoredRecord): void {
     const index = findBucketIndex(record.name);
-    const pending = this.#pending.get(index) ?? new CompressingTextBuilder();
-    this.#pending.set(index, pending);
+    const pending = this.#pending.getOrInsertComputed(index, () => new CompressingTextBuilder());
     pending.append(packRecord(record));
   }
 

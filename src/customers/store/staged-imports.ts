@@ -234,9 +234,7 @@ export class StagedImports {
 
   #remember(name: string, base: VersionVector, expiryMs: WallMs | null): OpenImport {
     const created = { name, base, expiryMs, rows: new StagedRows(), queue: new TaskQueue() };
-    const open = this.#imports.get(name) ?? created;
-    this.#imports.set(name, open);
-    return open;
+    return this.#imports.getOrInsert(name, created);
   }
 
   #forgetIfIdle({ name, expiryMs }: OpenImport): boolean {

@@ -82,12 +82,10 @@ export class Completeness {
   }
 
   listNotes(period: Period): UsageNote[] {
-    let notes = this.#notes.get(period);
-    if (notes === undefined) {
+    return this.#notes.getOrInsertComputed(period, () => {
       const gaps = this.#gaps.filter((gap) => concerns(gap, period));
-      this.#notes.set(period, (notes = [...new Set(gaps.map(({ gap }) => gap.note))]));
-    }
-    return notes;
+      return [...new Set(gaps.map(({ gap }) => gap.note))];
+    });
   }
 }
 

@@ -125,8 +125,7 @@ export class RedisSource implements CounterSource {
     for (const [index, { scope, suffix, isShortened }] of counters.entries()) {
       const key = scope + suffix;
       const bin = this.#bins?.getBin({ key }) ?? 0;
-      const batch = batches.get(bin) ?? { indexes: [], keys: [] };
-      batches.set(bin, batch);
+      const batch = batches.getOrInsertComputed(bin, () => ({ indexes: [], keys: [] }));
       batch.indexes.push(index);
       const storedKey = isShortened ? key : shortenKey(key);
       batch.keys.push(this.#toRedisKey(bin, storedKey.slice(this.#keyPrefix.length)));
@@ -178,7 +177,7 @@ export class RedisSource implements CounterSource {
         throw new OperationError('unavailable', `slot ${slot} of the Redis Cluster has no primary`);
       }
       const address = `${owner.host} ${owner.port}`;
-      binsByPrimary.set(address, [...(binsByPrimary.get(address) ?? []), bin]);
+      binsByPrimary.getOrInsertComputed(address, () => []).push(bin);
     }
     return [...binsByPrimary.values()];
   }

@@ -69,8 +69,7 @@ export async function readUsage(
     const [id = 0, used = 0] = values.slice(TOTAL_KINDS.length);
     const { period } = customer;
     const name = `${id} ${period.start} ${period.scope}`;
-    const text = texts.get(name) ?? { period, id };
-    texts.set(name, text);
+    const text = texts.getOrInsert(name, { period, id });
     return { customer, used, totals: toTotals(values), text };
   });
   const parts = await readGroups(source, [...texts.values()], ({ period, id }) =>

@@ -55,8 +55,7 @@ export class Revocations {
   #add(der: Buffer): void {
     const fields = parseSignedPart(der);
     const issuer = readIssuer(fields);
-    const serials = this.#serials.get(issuer) ?? new Set();
-    this.#serials.set(issuer, serials);
+    const serials = this.#serials.getOrInsertComputed(issuer, () => new Set());
     // The sequences are the algorithm, the issuer and the revoked certificates. An empty CRL omits the third.
     const revoked = filterSequences(fields)[2];
     for (const { content } of revoked === undefined ? [] : parseElements(revoked.content)) {

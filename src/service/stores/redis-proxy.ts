@@ -45,7 +45,5 @@ class RedisProxy {
 const proxies = new WeakMap<RedisSettings, RedisProxy>();
 
 export function getRedisProxy(redis: RedisSettings): RedisProxy {
-  const proxy = proxies.get(redis) ?? new RedisProxy(redis);
-  proxies.set(redis, proxy);
-  return proxy;
+  return proxies.getOrInsertComputed(redis, () => new RedisProxy(redis));
 }

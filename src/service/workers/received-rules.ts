@@ -61,9 +61,7 @@ export class ReceivedRuleSource implements RuleSource {
 
   receive(command: RulesCommand): void {
     if (command.kind === 'slice') {
-      const slices = this.#slices.get(command.revision);
-      if (slices === undefined) this.#slices.set(command.revision, [command.slice]);
-      else slices.push(command.slice);
+      this.#slices.getOrInsertComputed(command.revision, () => []).push(command.slice);
     } else if (command.kind === 'rules') {
       this.#compileQueue = this.#compileQueue.then(() => this.#prepare(command));
     } else if (command.kind === 'initialized') {

@@ -100,8 +100,7 @@ function checkRule(rule: MappingRule, defaults: MappingDefaults): string[] {
 function formatNotes(findings: readonly (readonly [string, readonly string[]])[]): string[] {
   const placesByText = new Map<string, string[]>();
   for (const [place, texts] of findings) {
-    for (const text of new Set(texts))
-      placesByText.set(text, [...(placesByText.get(text) ?? []), place]);
+    for (const text of new Set(texts)) placesByText.getOrInsertComputed(text, () => []).push(place);
   }
   return Array.from(placesByText, ([text, [first, ...others]]) => {
     const more = others.length === 0 ? '' : ` and ${others.length} more`;

@@ -165,11 +165,8 @@ export class AppliedLimits {
       for (const { key, rule, limit } of this.listLimits(client)) {
         const id = `${client.domain} ${rule.path}`;
         const isShared = hasSharedCounter(rule);
-        const group = limits.get(id) ?? { isShared, clients: new Map() };
-        const counter = group.clients.get(key) ?? { limit, clients: [] };
-        counter.clients.push(client);
-        group.clients.set(key, counter);
-        limits.set(id, group);
+        const group = limits.getOrInsertComputed(id, () => ({ isShared, clients: new Map() }));
+        group.clients.getOrInsertComputed(key, () => ({ limit, clients: [] })).clients.push(client);
       }
     }
     return limits.values();

@@ -136,9 +136,6 @@ async function lookUpAll(host: string): Promise<Addresses> {
 }
 
 function createResult(startedAt: MonotonicMs): SharedResult {
-  let settle!: SharedResult['settle'];
-  const addresses = new Promise<Addresses>((resolve) => {
-    settle = resolve;
-  });
+  const { promise: addresses, resolve: settle } = Promise.withResolvers<Addresses>();
   return { addresses, settle, startedAt, expiresAt: Infinity };
 }

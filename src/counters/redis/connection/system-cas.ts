@@ -34,9 +34,7 @@ const cache = new Map<string, readonly string[]>();
 /** Returns PEM certificates. They are read once, so adding a CA needs a restart, as in envoyproxy/ratelimit. */
 export function getDefaultCas(paths: SystemCaPaths): readonly string[] {
   const key = JSON.stringify([paths.file, paths.folders]);
-  const certificates = cache.get(key) ?? readDefaultCas(paths);
-  cache.set(key, certificates);
-  return certificates;
+  return cache.getOrInsertComputed(key, () => readDefaultCas(paths));
 }
 
 function readDefaultCas({ file, folders }: SystemCaPaths): readonly string[] {

@@ -44,9 +44,7 @@ export class RosterBuilder {
   }
 
   #getDigest(resource: string, account: Account): string {
-    let digest = this.#digests.get(account);
-    if (digest === undefined) this.#digests.set(account, (digest = computeDigest(resource)));
-    return digest;
+    return this.#digests.getOrInsertComputed(account, () => computeDigest(resource));
   }
 }
 
