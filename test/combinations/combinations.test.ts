@@ -49,7 +49,9 @@ describeWithMovedClock('feature combinations', (faketime) => {
         },
       );
       if (IS_LONG)
-        console.log(`round ${round}: ${coverage.calls} calls, ${coverage.rejections} rejected`);
+        console.log(
+          `round ${round}: ${coverage.calls} calls, ${coverage.rejections} rejected, ${JSON.stringify(coverage.callsByMode)}`,
+        );
     }
 
     expect(listRarePairs()).toEqual([]);

@@ -1,5 +1,5 @@
 /** Counts how often each pair of features is in play within a single call. */
-import type { Call, Settings } from './inputs.ts';
+import type { Call, CallMode, Settings } from './inputs.ts';
 import type { Limit } from './oracle/limits.ts';
 import type { CallResult } from './oracle/oracle.ts';
 import type { Check } from './oracle/plan.ts';
@@ -56,18 +56,28 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   lockout: ({ outcome, passesLockout }) =>
     passesLockout || outcome.readings.some(({ lockout }) => lockout !== undefined),
   'limit headers': ({ settings }) => settings.LIMIT_RESPONSE_HEADERS_ENABLED !== undefined,
+  CHECK: ({ call }) => call.mode === 'CHECK',
+  CONSUME: ({ call }) => call.mode === 'CONSUME',
 };
 
 const FEATURES = Object.entries(DETECTORS);
+/** A mode declares every cost of its call, and a CHECK with a refund is invalid. */
+const IMPOSSIBLE_PAIRS = new Set([
+  ...['inferred payment', 'reported cost', 'refund'].map((name) => `${name} + CHECK`),
+  ...['inferred payment', 'upfront cost', 'CHECK'].map((name) => `${name} + CONSUME`),
+]);
 
 export class PairCoverage {
   calls = 0;
   rejections = 0;
+  readonly callsByMode: Partial<Record<CallMode, number>> = {};
   /** The count of features i and j is at `i * FEATURES.length + j`. */
   readonly #counts = new Uint32Array(FEATURES.length ** 2);
 
   record(checked: CheckedCall): void {
+    const { mode } = checked.call;
     this.calls += 1;
+    this.callsByMode[mode] = (this.callsByMode[mode] ?? 0) + 1;
     if (checked.outcome.isRejected) this.rejections += 1;
     const present = FEATURES.flatMap(([, detect], index) => (detect(checked) ? [index] : []));
     for (const first of present) {
@@ -75,7 +85,7 @@ export class PairCoverage {
     }
   }
 
-  /** Returns every pair with its number of calls, the rarest first. */
+  /** Returns every possible pair with its number of calls, the rarest first. */
   listPairs(): { readonly pair: string; readonly calls: number }[] {
     const pairs = FEATURES.flatMap(([first], i) =>
       FEATURES.slice(0, i).map(([second], j) => ({
@@ -83,6 +93,8 @@ export class PairCoverage {
         calls: this.#counts[i * FEATURES.length + j] ?? 0,
       })),
     );
-    return pairs.sort((a, b) => a.calls - b.calls);
+    return pairs
+      .filter(({ pair }) => !IMPOSSIBLE_PAIRS.has(pair))
+      .sort((a, b) => a.calls - b.calls);
   }
 }

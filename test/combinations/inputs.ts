@@ -124,8 +124,13 @@ export interface Slot {
   readonly counterIds: readonly string[];
 }
 
+/** The values of a request's `quota_mode`, in the order of Envoy's enum. */
+export const CALL_MODES = ['DEFAULT', 'CHECK_AND_CONSUME', 'CHECK', 'CONSUME'] as const;
+export type CallMode = (typeof CALL_MODES)[number];
+
 /** One ShouldRateLimit request. */
 export interface Call {
+  readonly mode: CallMode;
   readonly descriptors: readonly Descriptor[];
   /** `hits_addend` of the request; never 0. */
   readonly hits?: number;

@@ -6,13 +6,14 @@ import { text } from 'node:stream/consumers';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { RateLimitDescriptorSchema } from '../../src/gen/envoy/extensions/common/ratelimit/v3/ratelimit_pb.ts';
 import {
+  type QuotaMode,
   RateLimitRequestSchema,
   type RateLimitResponse,
   RateLimitResponseSchema,
 } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
 import type { RateLimitUnit } from '../../src/gen/envoy/type/v3/ratelimit_unit_pb.ts';
 import { startWeir } from '../support/start-weir.ts';
-import { type Call, type Entry, formatEntries, type Unit } from './inputs.ts';
+import { CALL_MODES, type Call, type Entry, formatEntries, type Unit } from './inputs.ts';
 
 const HOST = '127.0.0.1';
 const GRPC_PREFIX_BYTES = 5;
@@ -198,6 +199,7 @@ function encodeCall(domain: string, call: Call): Buffer {
     domain,
     descriptors,
     hitsAddend: call.hits ?? 0,
+    quotaMode: CALL_MODES.indexOf(call.mode) as QuotaMode,
   });
   const bytes = toBinary(RateLimitRequestSchema, message);
   const prefix = Buffer.alloc(GRPC_PREFIX_BYTES);

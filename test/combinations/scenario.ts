@@ -241,7 +241,7 @@ export class Scenario {
   }
 }
 
-function formatCall({ descriptors, hits }: Call): string {
+function formatCall({ mode, descriptors, hits }: Call): string {
   const described = descriptors.map(({ entries, hits: own, isRefund, limit, slot }) =>
     [
       formatEntries(entries),
@@ -252,5 +252,5 @@ function formatCall({ descriptors, hits }: Call): string {
       .filter(Boolean)
       .join(' '),
   );
-  return `[${described.join(' | ')}]${hits === undefined ? '' : ` hits=${hits}`}`;
+  return `${mode} [${described.join(' | ')}]${hits === undefined ? '' : ` hits=${hits}`}`;
 }

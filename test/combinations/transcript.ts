@@ -3,6 +3,7 @@
  * in that range.
  */
 import type { RateLimitResponse } from '../../src/gen/envoy/service/ratelimit/v3/rls_pb.ts';
+import { CALL_MODES } from './inputs.ts';
 import type { CounterJson, ExplainedJson } from './replica.ts';
 import { PROTO_UNITS } from './replica.ts';
 
@@ -72,6 +73,7 @@ export interface StatusFields {
 
 export interface ResponseFields {
   readonly code: string;
+  readonly mode: string;
   readonly statuses: readonly StatusFields[];
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly requestHeaders: readonly (readonly [name: string, value: string])[];
@@ -80,9 +82,9 @@ export interface ResponseFields {
 }
 
 export function formatResponse(fields: ResponseFields): string[] {
-  const { code, statuses, headers, requestHeaders, body, slots } = fields;
+  const { code, mode, statuses, headers, requestHeaders, body, slots } = fields;
   return [
-    code,
+    `${code} to ${mode}`,
     ...statuses.map(formatStatus),
     ...headers.map(([name, value]) => `header ${name}: ${value}`).sort(),
     ...requestHeaders.map(([name, value]) => `request header ${name}: ${value}`).sort(),
@@ -106,6 +108,7 @@ export function readSlotToken({ dynamicMetadata }: RateLimitResponse): string | 
 export function readResponse(response: RateLimitResponse): ResponseFields {
   return {
     code: CODES[response.overallCode] ?? '',
+    mode: CALL_MODES[response.quotaMode] ?? '',
     statuses: response.statuses.map((status) => ({
       code: CODES[status.code] ?? '',
       ...(status.currentLimit && {

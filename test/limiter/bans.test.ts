@@ -37,6 +37,8 @@ describe('a limit of 0', () => {
     'rejects in a domain that is forced local': 'force local, ban=a@0 rejected',
     'yields to a domain that is forced open': 'force open, ban=a',
     'starts no lockout': 'locking=a x2 rejected, limit locking 5, locking=a',
+    'does not end with an earlier lockout': `locking=a@2~1/day rejected lockout,
+      locking=a@0 rejected retry=79200`,
     'leaves an empty counter for a later limit': 'ban=a x3 rejected, limit ban 1, ban=a',
     'counts a reported cost, and accepts its refund':
       'ban=a,weir_cost=reported@7 rejected, count ban=a 7, ban=a@-3, count ban=a 4',

@@ -23,21 +23,36 @@ class Bounds {
   min = 0;
   max = 0;
   #updatedAt = 0;
+  readonly #mayOverdraw: boolean;
+
+  /** An overdrawn token bucket takes longer than its window to drain. */
+  constructor(mayOverdraw: boolean) {
+    this.#mayOverdraw = mayOverdraw;
+  }
 
   /** Forgets the hits that may have expired (`min`) or must have expired (`max`). */
-  advance({ unit, algorithm }: Limit, now: number): this {
+  advance({ unit, algorithm, capacity }: Limit, now: number): this {
     const [lengthMs, since] = [UNIT_MS[unit], this.#updatedAt];
     const isNewWindow = Math.floor(now / lengthMs) > Math.floor(since / lengthMs);
     const isFixed = algorithm === 'fixed_window';
     if (isFixed ? isNewWindow : now > since) this.min = 0;
-    if (isFixed ? isNewWindow : now - since > lengthMs * RETENTION_RATIO) this.max = 0;
+    const windows = this.#mayOverdraw ? Math.max(1, this.max / capacity) : 1;
+    if (isFixed ? isNewWindow : now - since > windows * lengthMs * RETENTION_RATIO) this.max = 0;
     this.#updatedAt = now;
     return this;
   }
 }
 
+interface ClientOptions {
+  readonly isAllOrNothing: boolean;
+  readonly isPrepaid: boolean;
+  readonly usesModes: boolean;
+}
+
 export class Client {
   readonly name: string;
+  /** The client sends one request at a time, as a CHECK and, if that is allowed, a CONSUME. */
+  readonly usesModes: boolean;
   rule: Rule;
   /** All allowed requests. */
   delivered = 0;
@@ -48,9 +63,10 @@ export class Client {
   #isNew = true;
   readonly #bounds = new Map<Limit['name'], Bounds>();
   readonly #history: string[] = [];
-  readonly #options: { readonly isAllOrNothing: boolean; readonly isPrepaid: boolean };
+  readonly #options: ClientOptions;
 
-  constructor(name: string, rule: Rule, options: { isAllOrNothing: boolean; isPrepaid: boolean }) {
+  constructor(name: string, rule: Rule, options: ClientOptions) {
+    this.usesModes = options.usesModes;
     this.name = name;
     this.rule = rule;
     this.#options = options;
@@ -80,9 +96,11 @@ export class Client {
     for (const limit of this.rule.limits) {
       const bounds = this.#getBounds(limit, startedAt);
       // Rejected hits can be on a counter until they are rolled back, but never on one that can start a lockout.
-      const hits = this.#options.isAllOrNothing && limit.lockoutMs > 0 ? allowed : sent;
+      // A rejected CHECK counts nothing, and starts no lockout.
+      const isExact = this.usesModes || (this.#options.isAllOrNothing && limit.lockoutMs > 0);
+      const hits = isExact ? allowed : sent;
       bounds.max += hits;
-      if (allowed < sent && bounds.max >= limit.capacity && !limit.isShadow)
+      if (allowed < sent && bounds.max >= limit.capacity && !limit.isShadow && !this.usesModes)
         this.#lockoutUntil = Math.max(this.#lockoutUntil, endedAt + limit.lockoutMs);
       if (outage === null && !limit.isShadow) bounds.min += allowed;
       bounds.advance(limit, endedAt).max = Math.max(bounds.max, hits);
@@ -113,7 +131,12 @@ export class Client {
   }
 
   fail(invariant: string): never {
-    const lines = [invariant, this.descriptor, JSON.stringify(this.rule.limits), ...this.#history];
+    const lines = [
+      invariant,
+      `${this.descriptor}${this.usesModes ? ', with CHECK and CONSUME' : ''}`,
+      JSON.stringify(this.rule.limits),
+      ...this.#history,
+    ];
     throw new Error([...lines, `Last rejection: ${this.lastRejection}`].join('\n'));
   }
 
@@ -136,6 +159,8 @@ export class Client {
     const enforced = this.rule.limits.filter(({ isShadow }) => !isShadow);
     if (this.#isNew && allowed === 0 && !enforced.some(({ isLeased }) => isLeased))
       this.fail('A new client was rejected during an outage');
+    // With workers, a CHECK may not see the CONSUME before it, which another process counted.
+    if (this.usesModes && processes > 2) return;
     for (const limit of enforced.filter((candidate) => this.#isExact(candidate))) {
       if (allowed > processes * Math.ceil(limit.capacity / divisor))
         this.fail(`The shares of the limit ${limit.name} were exceeded during an outage`);
@@ -149,7 +174,9 @@ export class Client {
   }
 
   #getBounds(limit: Limit, now: number): Bounds {
-    const bounds = this.#bounds.get(limit.name) ?? new Bounds();
+    const bounds =
+      this.#bounds.get(limit.name) ??
+      new Bounds(this.usesModes && limit.algorithm === 'token_bucket');
     this.#bounds.set(limit.name, bounds);
     return bounds.advance(limit, now);
   }

@@ -6,6 +6,7 @@ import { runCli } from '../../../src/cli/program.ts';
 import { Child } from '../../support/child.ts';
 import { buildTestEnvironment, startWeir } from '../../support/start-weir.ts';
 import { NO_TERMINAL } from '../../support/terminal.ts';
+import type { CallMode } from '../inputs.ts';
 
 type Environment = Readonly<Record<string, string>>;
 
@@ -15,9 +16,14 @@ const CLOCK_HOOK = new URL('./clock-hook.ts', import.meta.url);
 /** With one connection per request, a slow machine exceeds the listener's header timeout. */
 const CONNECTIONS_MAX = 64;
 
+export interface Reply {
+  readonly status: number;
+  readonly body: string;
+}
+
 export interface Replica extends AsyncDisposable {
   /** Each descriptor is written as `key=value`. */
-  send(descriptors: readonly string[]): Promise<{ readonly status: number; readonly body: string }>;
+  send(descriptors: readonly string[], mode?: CallMode): Promise<Reply>;
   weir(args: readonly string[]): Promise<{ code: number; stdout: string; stderr: string }>;
   readMetrics(): Promise<string>;
 }
@@ -26,7 +32,7 @@ export async function startInProcess(settings: Environment): Promise<Replica> {
   const { service, replica, env } = await startWeir(settings);
   return {
     ...connect(env),
-    send: (descriptors) => replica.json(formatBody(descriptors)),
+    send: (descriptors, mode) => replica.json(formatBody(descriptors, mode)),
     [Symbol.asyncDispose]: () => service.stop(),
   };
 }
@@ -43,11 +49,11 @@ export async function startWithWorkers(settings: Environment, clockPath: string)
   const agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: 1000 });
   return {
     ...connect(env),
-    send: async (descriptors) => {
+    send: async (descriptors, mode) => {
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
         request(`${url}/json`, { method: 'POST', agent }, resolve)
           .on('error', reject)
-          .end(formatBody(descriptors));
+          .end(formatBody(descriptors, mode));
       });
       return { status: response.statusCode ?? 0, body: await readText(response) };
     },
@@ -76,10 +82,10 @@ function connect({
   };
 }
 
-function formatBody(descriptors: readonly string[]): string {
+function formatBody(descriptors: readonly string[], quotaMode?: CallMode): string {
   const parsed = descriptors.map((text) => {
     const [key, value] = text.split('=');
     return { entries: [{ key, value }] };
   });
-  return JSON.stringify({ domain: 'shop', descriptors: parsed });
+  return JSON.stringify({ domain: 'shop', descriptors: parsed, quotaMode });
 }

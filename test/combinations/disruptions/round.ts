@@ -6,12 +6,16 @@
  * 2. After a command reports success, the next request behaves as the command said.
  * 3. Billed usage equals delivered work, unless the report has a note.
  * 4. No limit is exceeded while Redis is healthy. During an outage, each process allows at most its share.
+ * 5. A limit of 0 rejects every call, in every mode, also during an outage.
+ *
+ * Every fourth client uses CHECK and CONSUME. Its rejected requests use no quota, and it is never locked out.
  */
 import { pause } from '../../support/waiting.ts';
 import { Random } from '../generate/random.ts';
+import { CALL_MODES } from '../inputs.ts';
 import { type Burst, Client } from './client.ts';
 import { Deployment, type Setup } from './deployment.ts';
-import type { Replica } from './replicas.ts';
+import type { Replica, Reply } from './replicas.ts';
 import { editRule, generateRule, type Limit, type Rule } from './rules.ts';
 
 const START_TIME = Date.parse('2028-02-28T22:31:07.250Z');
@@ -105,6 +109,7 @@ class Round {
     const client = new Client(`c${this.#clients.size}`, rule, {
       isAllOrNothing,
       isPrepaid: this.#isPrepaid,
+      usesModes: this.#clients.size % 4 === 3,
     });
     this.#clients.set(client.descriptor, client);
     return client;
@@ -127,6 +132,7 @@ class Round {
   async #sendTraffic(): Promise<void> {
     await this.#sendBursts(this.#active, [1]);
     await this.#sendBursts(this.#active, BURST_SIZES);
+    await this.#checkBan();
     await this.#deployment.settle();
     if (this.#canList) await this.#checkLockouts();
   }
@@ -139,11 +145,12 @@ class Round {
     const deployment = this.#deployment;
     const startedAt = deployment.now;
     const send = async (client: Client) => {
-      const responses = await Promise.all(
-        Array.from({ length: this.#random.pick(sizes) }, () =>
-          this.#random.pick<Replica>(deployment.replicas).send(client.listDescriptors()),
-        ),
+      const replicas = Array.from({ length: this.#random.pick(sizes) }, () =>
+        this.#random.pick<Replica>(deployment.replicas),
       );
+      const responses = client.usesModes
+        ? await this.#checkAndConsume(client, replicas, outage !== null)
+        : await Promise.all(replicas.map((replica) => replica.send(client.listDescriptors())));
       return { client, responses };
     };
     for (const { client, responses } of await Promise.all(clients.map(send))) {
@@ -158,6 +165,37 @@ class Round {
       client.record({ sent, allowed, startedAt, endedAt: deployment.now, outage });
       this.counts.requests += sent;
       this.counts.rejections += sent - allowed;
+    }
+  }
+
+  /** Returns the replies to the CHECKs. Only Redis lets one replica's CHECK see the other's CONSUME at once. */
+  async #checkAndConsume(
+    client: Client,
+    replicas: readonly Replica[],
+    isOutage: boolean,
+  ): Promise<Reply[]> {
+    const send = async (replica: Replica, mode: 'CHECK' | 'CONSUME'): Promise<Reply> => {
+      const reply = await replica.send(client.listDescriptors(), mode);
+      if (!reply.body.includes(`"quotaMode":"${mode}"`))
+        client.fail(`A ${mode} failed, or its mode was not repeated: ${reply.body}`);
+      return reply;
+    };
+    const replies: Reply[] = [];
+    for (const [index, replica] of replicas.entries()) {
+      const reply = await send(replica, 'CHECK');
+      const consuming = isOutage ? replica : (this.#deployment.replicas[index % 2] as Replica);
+      if (reply.status === 200) await send(consuming, 'CONSUME');
+      replies.push(reply);
+    }
+    return replies;
+  }
+
+  async #checkBan(): Promise<void> {
+    for (const replica of this.#deployment.replicas) {
+      for (const mode of CALL_MODES) {
+        const { status, body } = await replica.send(['ban=0'], mode);
+        if (status !== 429) throw new Error(`A limit of 0 did not reject a ${mode}: ${body}`);
+      }
     }
   }
 
@@ -197,6 +235,7 @@ class Round {
     await deployment.beginOutage();
     const outage = { processes: 2 * workers, divisor: Number(LOCAL_LIMITER_REPLICAS) * workers };
     await this.#sendBursts(this.#active, [1, 1, 1, 12], outage);
+    await this.#checkBan();
     await deployment.endOutage();
   }
 

@@ -93,6 +93,7 @@ export function formatLimitsFile(
       rate_limit: { unit: 'second', requests_per_unit: version, algorithm: 'token_bucket' },
     },
     { key: 'override', rate_limit: { unit: 'second', ...unreachable, algorithm: 'token_bucket' } },
+    { key: 'ban', on_store_failure: 'open', rate_limit: { unit: 'day', requests_per_unit: 0 } },
     {
       key: 'health',
       on_store_failure: 'error',

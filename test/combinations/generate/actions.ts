@@ -2,6 +2,7 @@
 import {
   BILLING_DAY_KEY,
   type Call,
+  type CallMode,
   type CustomerLimit,
   type Dated,
   type Descriptor,
@@ -70,13 +71,24 @@ const COSTS: readonly Cost[] = [
   ...(['named', 'named', 'named', 'reported', 'zero', 'zero', 'refund'] as const),
 ];
 
+const MODES: readonly CallMode[] = [
+  ...(['DEFAULT', 'DEFAULT', 'DEFAULT', 'DEFAULT', 'DEFAULT', 'CHECK_AND_CONSUME'] as const),
+  ...(['CHECK', 'CHECK', 'CONSUME', 'CONSUME'] as const),
+];
+
 /** A call has at most one descriptor per route. Usually all of its descriptors have the same kind of cost, as with Envoy. */
 export function generateCall(random: Random, { file, routes, exemption }: Domain): Call {
   const chosen = random.shuffle(routes).filter((_, index) => index === 0 || random.chance(0.5));
-  const cost = random.pick(COSTS);
+  const mode = random.pick(MODES);
+  // A CHECK with a refund is invalid.
+  const costs = mode === 'CHECK' ? COSTS.filter((kind) => kind !== 'refund') : COSTS;
+  const cost = random.pick(costs);
+  // Neither mode marks a rule as pay-afterwards, so both can send a cost of 0 on every route.
+  const adapt = (route: Route): Route =>
+    mode === 'CHECK' || mode === 'CONSUME' ? { ...route, paysAfterwards: true } : route;
   const isMixed = random.chance(0.3);
   const descriptors = chosen.map((route) =>
-    generateDescriptor(random, route, isMixed ? random.pick(COSTS) : cost),
+    generateDescriptor(random, adapt(route), isMixed ? random.pick(costs) : cost),
   );
   if (exemption !== null && random.chance(EXEMPT_PROBABILITY)) {
     const exempt = generateDescriptor(random, exemption, random.pick(['default', cost]));
@@ -87,6 +99,7 @@ export function generateCall(random: Random, { file, routes, exemption }: Domain
     descriptors.push({ entries: [{ key: SESSION_KEY, value: 'abc' }], ...limit });
   }
   return {
+    mode,
     descriptors,
     ...random.maybe(0.08, { hits: random.integer(1, 3) }),
   };
@@ -119,7 +132,8 @@ export function generateRelease(
         slot,
       }),
     );
-  return { descriptors: [...releases, ...others] };
+  const mode = random.pick(MODES.filter((kind) => kind !== 'CHECK'));
+  return { mode, descriptors: [...releases, ...others] };
 }
 
 function generateDescriptor(random: Random, route: Route, cost: Cost): Descriptor {

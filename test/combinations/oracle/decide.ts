@@ -3,7 +3,14 @@ import type { Settings } from '../inputs.ts';
 import { addHits, type Counter, EMPTY, mayHaveExpired, readCount, removeHits } from './counters.ts';
 import type { Limit } from './limits.ts';
 import { applyLockouts, type Lockout, type LockoutCheck, planLockouts } from './lockouts.ts';
-import { type Check, isQuota, type Plan, type PlanContext, toBlockedLimit } from './plan.ts';
+import {
+  type Check,
+  isAsking,
+  isQuota,
+  type Plan,
+  type PlanContext,
+  toBlockedLimit,
+} from './plan.ts';
 
 /** The counters of one domain, by `Limit.counterId`. */
 export type Counters = ReadonlyMap<string, Counter>;
@@ -114,6 +121,8 @@ function chargeAll(
         : !fits(check, count, isAtomic));
     return { ...check, isOver, isCached, countBefore: count, count, counter };
   });
+  // A CHECK only reads, and compares each limit by itself.
+  if (checks.some(isAsking)) return before;
   // A limit in shadow mode or quota mode does not keep other limits from counting by itself.
   const isBinding = ({ limit }: Reading): boolean =>
     !(settings.SHADOW_MODE || limit.isShadow || isQuota(limit, settings));
@@ -182,9 +191,11 @@ export function isKnownOver({ isCached, withheld, runningUntil, action }: Readin
 }
 
 /** Where a rejection counts nothing, a zero-hit check asks for room for one hit. Elsewhere the count itself shows that. */
-export function hitsToFit({ action, hits, limit, declared }: Check, isAtomic: boolean): number {
+export function hitsToFit(check: Check, isAtomic: boolean): number {
+  const { action, hits, askedHits = hits, limit, declared } = check;
   if (declared === 'reported') return hits;
-  return action === 'check' && (isAtomic || limit.kind !== 'fixed_window') ? 1 : hits;
+  const needsRoom = action === 'check' && (isAtomic || limit.kind !== 'fixed_window');
+  return Math.max(askedHits, needsRoom ? 1 : 0);
 }
 
 function fits(check: Check, count: number, isAtomic: boolean): boolean {
@@ -201,7 +212,7 @@ function canBlock({ action, limit, declared }: Check): boolean {
 /** A replica that has not yet learned that a rule is pay-afterwards may answer its costs from the cache. */
 function mayBeCached({ cache }: DecideContext, policy: Plan['policy'], check: Check): boolean {
   const { action, limit, hits } = check;
-  if (limit.kind !== 'fixed_window' || action === 'refund') return false;
+  if (limit.kind !== 'fixed_window' || action === 'refund' || check.isConsume) return false;
   if (action === 'payment' && check.declared === 'reported') return false;
   if (policy !== 'independent' && limit.chargesAll && hits > 0) return false;
   const count = cache.exhaustedCount(limit);

@@ -2,7 +2,7 @@
 import type { Settings } from '../inputs.ts';
 import type { Counter } from './counters.ts';
 import type { Limit } from './limits.ts';
-import type { Check, Plan, PlanContext } from './plan.ts';
+import { type Check, isAsking, type Plan, type PlanContext } from './plan.ts';
 
 export interface LockoutCheck extends Check {
   /** The limit has `block_for`, and lockouts apply to this kind of call. */
@@ -104,7 +104,7 @@ export function applyLockouts<T extends LockoutCheck & Counts>(
       action === 'check' &&
       readings.some((other) => isPayment(other) && other.limit.counterId === limit.counterId);
     const isRejection = isOver && limit.capacity > 0 && !isPayment(reading) && !isReport;
-    const starts = canBeLockedOut === true && isRejection && !isLockedOut;
+    const starts = canBeLockedOut === true && isRejection && !isLockedOut && !isAsking(reading);
     const isApplied = runningUntil !== undefined || starts;
     if (!isApplied && !usesUpLimit(reading)) return reading;
     const endsAt = findLockoutEnd(context, counters, limit) ?? now + limit.lockoutMs;

@@ -42,7 +42,7 @@ export interface CallResult {
   readonly outcome: Outcome;
   /** The over-limit cache of the called replica may know one of the call's counters. */
   readonly mayUseCache: boolean;
-  /** An exemption has lifted a limit that is locked out. */
+  /** An exemption has lifted a limit that is locked out, or a CONSUME has reached one. */
   readonly passesLockout: boolean;
 }
 
@@ -114,13 +114,15 @@ export class Oracle {
     this.#recordSupplied(call, plan);
     if (this.operator.mode === null) this.usage.record(call, outcomes[0] as Outcome);
     else this.usage.possibleNotes.add('unrecorded_hits');
-    if (context.settings.LOCAL_CACHE_SIZE_IN_BYTES && this.operator.mode === null) {
+    const writesCache = this.operator.mode === null && call.mode !== 'CHECK';
+    if (context.settings.LOCAL_CACHE_SIZE_IN_BYTES && writesCache) {
       cache.record(outcomes.map(({ readings }) => readings));
     }
     const outcome = outcomes[0] as Outcome;
-    const passesLockout = plan.exempted.some(
-      ({ limit }) => findLockoutEnd(context, outcome.counters, limit) !== null,
-    );
+    const passesLockout = [
+      ...plan.exempted,
+      ...plan.checks.filter((check) => check.isConsume),
+    ].some(({ limit }) => findLockoutEnd(context, outcome.counters, limit) !== null);
     return { plan, outcome, mayUseCache, passesLockout };
   }
 

@@ -10,7 +10,7 @@ import {
 
 /**
  * - `charge`: a cost that is known in advance, or one concurrency slot.
- * - `check`: a zero-hit check.
+ * - `check`: a zero-hit check, or any limit of a CHECK.
  * - `payment`: counted in full, whatever quota remains.
  * - `refund`: also a slot release. A refund of 0 hits only reads the counter.
  */
@@ -22,7 +22,10 @@ export interface Check {
   readonly limit: Limit;
   readonly action: Action;
   readonly hits: number;
-  /** What the `weir_cost` entry or the `costs` key says. Null if Weir must infer it. */
+  /** The cost that a CHECK asks about. Undefined in every other mode. */
+  readonly askedHits?: number;
+  readonly isConsume: boolean;
+  /** What the call mode, the `weir_cost` entry or the `costs` key says. Null if Weir must infer it. */
   readonly declared: Costs | null;
   /** The rule has a `costs` key. */
   readonly hasCostsKey: boolean;
@@ -44,7 +47,7 @@ export interface Plan {
   readonly checks: readonly Check[];
   /** The checks that `exempt` has lifted. */
   readonly exempted: readonly Check[];
-  /** The call lacks a required key, even if it is exempt. */
+  /** The call lacks a required key, even if it needs none. */
   readonly lacksKey: boolean;
   readonly hasReplaced: boolean;
   /** What a rejection does to the other charges of the call. */
@@ -101,8 +104,8 @@ export function planCall(context: PlanContext, call: Call): Plan {
   const needsKey = descriptors.some(
     ({ isRefund }, index) => !isRefund && declarations[index] !== 'reported',
   );
-  const onMissingKey = needsKey ? findMissingKey(context, descriptors) : null;
-  const missingKey = isExempt ? null : onMissingKey;
+  const onMissingKey = findMissingKey(context, descriptors);
+  const missingKey = isExempt || !needsKey ? null : onMissingKey;
   const zeroHit = checks.filter(
     ({ index, declared }) => declared === null && descriptors[index]?.hits === 0,
   );
@@ -144,6 +147,11 @@ function keepDespiteExemption(
   );
 }
 
+/** Whether the check belongs to a CHECK. */
+export function isAsking({ askedHits }: Check): boolean {
+  return askedHits !== undefined;
+}
+
 export function isQuota(limit: Limit, settings: Settings): boolean {
   return limit.isQuota || (settings.QUOTA_MODE !== undefined && !limit.isCustomerBlocked);
 }
@@ -183,8 +191,10 @@ function hasNamedCost(call: Call, index: number): boolean {
   return hits === undefined ? (call.hits ?? 1) > 1 : hits > 0;
 }
 
-/** The entry takes precedence. The key `costs: reported` applies only to named costs. */
+/** The mode takes precedence, and then the entry. The key `costs: reported` applies only to named costs. */
 function findDeclaration(call: Call, index: number, key: Costs | null): Costs | null {
+  if (call.mode === 'CHECK') return 'upfront';
+  if (call.mode === 'CONSUME') return 'reported';
   const { cost } = call.descriptors[index] as Descriptor;
   if (cost !== undefined) return cost === 'reported' ? cost : 'upfront';
   return key === 'reported' && !hasNamedCost(call, index) ? 'upfront' : key;
@@ -204,6 +214,7 @@ function planCheck(call: Call, limit: Limit, { isMarked, ...known }: Known): Che
     limit,
     action,
     hits,
+    isConsume: call.mode === 'CONSUME',
     isPaidAfterwards,
     isNamedCost: isReported || hasNamedCost(call, index),
     appliesWithoutKey:
@@ -212,18 +223,21 @@ function planCheck(call: Call, limit: Limit, { isMarked, ...known }: Known): Che
       (limit.kind !== 'concurrent' && (action === 'charge' ? isMarked : action === 'payment')),
     takenAt: slot?.takenAt,
   });
-  if (limit.kind === 'concurrent') {
-    // A token names only the slots that its request got, and a shadow or quota limit may have had none left.
-    if (isRefund)
-      return check('refund', slot?.counterIds.includes(limit.counterId) === false ? 0 : 1);
-    const isEndOfStream = call.descriptors.some((descriptor) => descriptor.slot !== undefined);
-    return isEndOfStream || isReported || (isPaidAfterwards && cost > 1)
-      ? check('refund', 0)
-      : check('charge', 1);
-  }
+  if (call.mode === 'CHECK')
+    return { ...check('check', 0), askedHits: limit.kind === 'concurrent' ? 1 : cost };
+  if (limit.kind === 'concurrent')
+    return check(...planSlot(call, index, limit, isReported || (isPaidAfterwards && cost > 1)));
   if (isRefund) return check('refund', slot === undefined ? cost : 0);
   if (cost === 0) return check('check', 0);
   return check(isPaidAfterwards || limit.chargesAll ? 'payment' : 'charge', cost);
+}
+
+function planSlot(call: Call, index: number, limit: Limit, isWorkDone: boolean): [Action, number] {
+  const { isRefund, slot } = call.descriptors[index] as Descriptor;
+  // A token names only the slots that its request got, and a shadow or quota limit may have had none left.
+  if (isRefund) return ['refund', slot?.counterIds.includes(limit.counterId) === false ? 0 : 1];
+  const isEndOfStream = call.descriptors.some((descriptor) => descriptor.slot !== undefined);
+  return isEndOfStream || isWorkDone ? ['refund', 0] : ['charge', 1];
 }
 
 function choosePolicy({ file, settings }: PlanContext, matches: readonly Match[]): Plan['policy'] {

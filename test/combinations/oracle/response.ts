@@ -64,7 +64,7 @@ export function buildResponse(
       reports.filter((item) => item.index === index),
       choose,
     );
-    if (report === undefined || report.remaining > 0 || !isExtended) return report;
+    if (report === undefined || !isExhausted(report) || !isExtended) return report;
     return { ...report, reset: longest([report.reset, retryDelay]) };
   });
   const limitHeaders = buildLimitHeaders(reported, settings);
@@ -84,6 +84,7 @@ export function buildResponse(
     : { headers: [], body: '' };
   return {
     code,
+    mode: call.mode,
     statuses: reported.map((report, index) => ({
       ...buildStatus(report),
       ...(plan.matches[index]?.isUnlimited && { remaining: UINT32_MAX }),
@@ -111,6 +112,11 @@ function isReferenceCompatible(
     ({ limit, hasCostsKey }) =>
       hasCostsKey || limit.hasOwnKeys || limit.chargesAll || limit.onLimit,
   );
+}
+
+/** A limit that rejects a CHECK can have quota left. */
+function isExhausted(report: Report): boolean {
+  return report.remaining === 0 || isViolated(report);
 }
 
 /** Returns the items with the lowest score. */
@@ -154,12 +160,14 @@ function chooseReported(reports: readonly Report[], choose: Choose): Report | un
     (report: Report) => !isViolated(report),
     ({ limit }: Report) => limit.isHidden,
     ({ limit }: Report) => limit.isShadow,
-    ({ limit, remaining }: Report) => (remaining === 0 ? 0 : remaining / limit.capacity),
+    (report: Report) => (isExhausted(report) ? 0 : report.remaining / report.limit.capacity),
   ];
   let candidates = reports;
   for (const criterion of criteria) candidates = keepLowest(candidates, criterion);
   const [first] = candidates;
-  return first?.remaining === 0 ? chooseLongest(candidates, ({ reset }) => reset, choose) : first;
+  return first && isExhausted(first)
+    ? chooseLongest(candidates, ({ reset }) => reset, choose)
+    : first;
 }
 
 function buildStatus(report: Report | undefined): Omit<StatusFields, 'isShadowOver'> {
@@ -343,6 +351,7 @@ function buildMissingKeyResponse(
   }));
   return {
     code,
+    mode: call.mode,
     statuses,
     requestHeaders: [],
     slots: 0,

@@ -6,6 +6,7 @@ import type { Range } from '../transcript.ts';
 import { msUntilCount } from './counters.ts';
 import { hitsToFit, isViolated, type Reading } from './decide.ts';
 import type { Lockout } from './lockouts.ts';
+import { isAsking } from './plan.ts';
 
 export interface TimeContext {
   readonly now: number;
@@ -39,11 +40,13 @@ const ROUNDING_MS = 2;
 export function buildReport(reading: Reading, context: TimeContext): Report {
   const { limit, isOver, count, lockout } = reading;
   if (lockout !== undefined) return buildLockoutReport(reading, lockout, context);
-  const remaining = isOver ? 0 : Math.max(0, limit.capacity - count);
+  // A CHECK is not deducted, so its counter can reject it with quota left.
+  const showsCount = !isOver || (isAsking(reading) && !reading.isCached && !context.isForced);
+  const remaining = showsCount ? Math.max(0, limit.capacity - count) : 0;
   const delay = findDelay(reading, remaining, context);
   const reset = findReset(reading, remaining, delay, context);
   let nextQuota = reset;
-  if (remaining === 0 && delay.max > 0) nextQuota = delay;
+  if ((remaining === 0 || isOver) && delay.max > 0) nextQuota = delay;
   else if (limit.kind === 'token_bucket' && count > 0) {
     nextQuota = untilCount(reading, Math.min(count, limit.capacity) - 1, context);
   }
@@ -88,8 +91,9 @@ function findDelay(reading: Reading, remaining: number, context: TimeContext): R
   if (limit.kind === 'fixed_window') return untilWindowEnds(reading, context);
   if (cost > limit.capacity) return UNSPECIFIED;
   const exact = untilCount(reading, limit.capacity - cost, context);
-  // A reported cost of 0 only reads the counter, so its delay is an upper bound too.
-  const hasExactReset = count === countBefore && reading.declared !== 'reported';
+  // A CHECK and a reported cost of 0 only read the counter, so their delays are upper bounds too.
+  const hasExactReset =
+    count === countBefore && reading.declared !== 'reported' && !isAsking(reading);
   const isExact =
     limit.kind === 'token_bucket' || (reading.isOver && hasExactReset && !context.hasCacheHit);
   return isExact ? exact : { min: exact.min, max: toSeconds((limit.lengthMs * 21) / 20) };
@@ -101,6 +105,8 @@ function findReset(reading: Reading, remaining: number, delay: Range, context: T
   if (limit.kind === 'concurrent') return ONE_SECOND;
   if (limit.kind === 'fixed_window') return untilWindowEnds(reading, context);
   if (limit.capacity === 0) return UNSPECIFIED;
+  if (isAsking(reading) && reading.isOver)
+    return findDelay({ ...reading, limit: { ...limit, isShadow: false } }, remaining, context);
   const untilEmpty = untilCount(reading, 0, context);
   // A cost that does not fit reports when it does, even where that limit does not reject the call.
   const cost = hitsToFit(reading, context.isAtomic);

@@ -39,7 +39,7 @@ export class UsageModel {
     for (const { limit, index, declared, isNamedCost, isPaidAfterwards } of readings) {
       const { hits: own, isRefund, slot } = call.descriptors[index] as Descriptor;
       if (limit.usageName === null || slot !== undefined) continue;
-      const hits = own ?? call.hits ?? 1;
+      const hits = call.mode === 'CHECK' ? 0 : (own ?? call.hits ?? 1);
       const id = `${limit.counterId} ${limit.window.start}`;
       const totals = this.#periods.get(id) ?? {
         limit,
