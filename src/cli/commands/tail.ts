@@ -133,7 +133,7 @@ class TailLosses {
 }
 
 /** Shows the counter that rejected the request, or else the one closest to its limit. */
-function formatDecision({ at, replica, answer, counters }: Decision): string {
+function formatDecision({ at, replica, answer, callMode, counters }: Decision): string {
   const date = at && timestampDate(at);
   const time = date ? date.toTimeString().slice(0, 8) + date.toISOString().slice(19, 23) : '';
   const domain = counters[0]?.target?.domain ?? '';
@@ -144,7 +144,8 @@ function formatDecision({ at, replica, answer, counters }: Decision): string {
   const candidates = rejecting.length > 0 ? rejecting : counters;
   const [decisive] = candidates.toSorted((a, b) => rankCounter(b) - rankCounter(a));
   const limit = decisive === undefined ? '' : formatLimit(decisive);
-  return `${time}  ${answer.padEnd(10)}  ${domain} ${descriptors.join(' + ')}  ${limit}  ${replica}`;
+  const request = `${callMode && `${callMode} `}${domain} ${descriptors.join(' + ')}`;
+  return `${time}  ${answer.padEnd(10)}  ${request}  ${limit}  ${replica}`;
 }
 
 function formatLimit(counter: Counter): string {

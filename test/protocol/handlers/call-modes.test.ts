@@ -4,6 +4,7 @@ import { requestBytes } from '../../support/clients/request-bytes.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
 import { startInProcessService } from '../../support/in-process-service.ts';
 import { formatRequest, startReplica } from '../../support/replica-pair.ts';
+import { NO_TERMINAL } from '../../support/terminal.ts';
 
 const LIMITS = `domain: shop
 required_keys: [user]
@@ -79,6 +80,17 @@ test('/json takes the mode in each spelling, and repeats it by name', async () =
     400,
     'Bad Request\nunsupported quota mode: 7\n',
   ]);
+});
+
+test('weir tail shows the mode', { tags: 'slow' }, async () => {
+  const { send, tail } = await startReplica(LIMITS);
+  const lines: string[] = [];
+  const stop = new AbortController();
+  const done = tail({ ...NO_TERMINAL, signal: stop.signal }, lines, []);
+  await expect.poll(async () => (await send('CHECK user=ann@11'), lines.length)).toBeGreaterThan(0);
+  stop.abort();
+  await done;
+  expect(lines[0]).toMatch(/over_limit {2}CHECK shop user=ann {2}user: 0 of 10/);
 });
 
 test('costs that are dropped after a CHECK are a warning', { tags: 'slow' }, async () => {
