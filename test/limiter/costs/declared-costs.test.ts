@@ -1,13 +1,13 @@
 /** Costs that the entry `weir_cost` or the key `costs` declares. test/combinations checks them with every other feature. */
 import { describe, expect, test } from 'vitest';
-import type { Check } from '../../src/core/verdict/check.ts';
-import type { RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import type { LimiterOptions } from '../../src/limiter/limiter.ts';
-import { buildOverloadOptions } from '../../src/service/listeners/grpc-listener.ts';
-import { parseTestDescriptors } from '../support/limits-text.ts';
-import { parseTestSettings } from '../support/settings.ts';
-import { createWorld, sendRequest, summarize } from './world.ts';
+import type { Check } from '../../../src/core/verdict/check.ts';
+import type { RateLimitResponse } from '../../../src/core/verdict/response.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import type { LimiterOptions } from '../../../src/limiter/limiter.ts';
+import { buildOverloadOptions } from '../../../src/service/listeners/grpc-listener.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
+import { parseTestSettings } from '../../support/settings.ts';
+import { createWorld, sendRequest, summarize } from '../world.ts';
 
 const REPORTED = 'user=ann,weir_cost=reported';
 const HOURLY = 'unit: hour, requests_per_unit: 10';

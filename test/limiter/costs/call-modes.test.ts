@@ -1,15 +1,15 @@
 /** CHECK asks whether a cost would fit, and CONSUME reports it afterward. */
 import { describe, expect, test } from 'vitest';
-import { CallMode } from '../../src/core/rules/request.ts';
-import { Code } from '../../src/core/verdict/response.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
-import { PrepaidCounterStore } from '../../src/quota/prepaid/prepaid-counter-store.ts';
-import { LeasedFleet } from '../quota/store/leased-fleet.ts';
-import { parseTestDescriptors } from '../support/limits-text.ts';
-import { closeAfterTest } from '../support/runner/closing.ts';
-import { runScenario, testScenarios } from './scenario.ts';
-import { createWorld, parseDescriptor, sendRequest, summarize } from './world.ts';
+import { CallMode } from '../../../src/core/rules/request.ts';
+import { Code } from '../../../src/core/verdict/response.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
+import { PrepaidCounterStore } from '../../../src/quota/prepaid/prepaid-counter-store.ts';
+import { LeasedFleet } from '../../quota/store/leased-fleet.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
+import { closeAfterTest } from '../../support/runner/closing.ts';
+import { runScenario, testScenarios } from '../scenario.ts';
+import { createWorld, parseDescriptor, sendRequest, summarize } from '../world.ts';
 
 const CHECK = { mode: CallMode.CHECK };
 const CONSUME = { mode: CallMode.CONSUME };

@@ -4,15 +4,15 @@
  */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { Check } from '../../src/core/verdict/check.ts';
-import { Code, type RateLimitResponse } from '../../src/core/verdict/response.ts';
-import { MemoryCounterStore } from '../../src/counters/memory/memory-counter-store.ts';
-import { SplitCounterStore } from '../../src/counters/split/split-counter-store.ts';
-import { OverLimitCache } from '../../src/limiter/cache/over-limit-cache.ts';
-import { createTimedStore } from '../counters/redis/timed-script.ts';
-import { parseTestDescriptors } from '../support/limits-text.ts';
-import { type RedisServer, startRedis } from '../support/redis/redis-server.ts';
-import { createWorld, parseDescriptor, sendRequest, type World } from './world.ts';
+import type { Check } from '../../../src/core/verdict/check.ts';
+import { Code, type RateLimitResponse } from '../../../src/core/verdict/response.ts';
+import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import { SplitCounterStore } from '../../../src/counters/split/split-counter-store.ts';
+import { OverLimitCache } from '../../../src/limiter/cache/over-limit-cache.ts';
+import { createTimedStore } from '../../counters/redis/timed-script.ts';
+import { parseTestDescriptors } from '../../support/limits-text.ts';
+import { type RedisServer, startRedis } from '../../support/redis/redis-server.ts';
+import { createWorld, parseDescriptor, sendRequest, type World } from '../world.ts';
 
 interface Case {
   readonly name: string;

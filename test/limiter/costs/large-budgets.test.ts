@@ -1,9 +1,9 @@
 /** Limits above 2^32, such as budgets of tokens or bytes. */
 import { expect, test } from 'vitest';
-import { parseLimits } from '../../src/config/parse-limits.ts';
-import { startOwnRedis } from '../support/admin-replica.ts';
-import { until } from '../support/child.ts';
-import { startReplica } from '../support/replica-pair.ts';
+import { parseLimits } from '../../../src/config/parse-limits.ts';
+import { startOwnRedis } from '../../support/admin-replica.ts';
+import { until } from '../../support/child.ts';
+import { startReplica } from '../../support/replica-pair.ts';
 
 const LIMITS = `domain: shop
 descriptors:
