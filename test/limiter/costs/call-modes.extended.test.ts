@@ -1,6 +1,8 @@
 /** CHECK and CONSUME during an outage, with a dead shard and in a flood. A cheaper test is test/limiter/costs/call-modes.test.ts. */
 import { expect, test } from 'vitest';
 import { SHOULD_RATE_LIMIT } from '../../../src/protocol/handlers/should-rate-limit.ts';
+import { waitForClosedBreakers } from '../../faults/harness.ts';
+import { RestartableRedis } from '../../faults/restartable-redis.ts';
 import { H2cConnection, STREAM_RESET } from '../../support/clients/h2c-connection.ts';
 import { requestBytes } from '../../support/clients/request-bytes.ts';
 import { RlsClient } from '../../support/clients/rls-client.ts';
@@ -9,8 +11,6 @@ import { startRedis } from '../../support/redis/redis-server.ts';
 import { formatRequest } from '../../support/replica-pair.ts';
 import { type Service, startService } from '../../support/service.ts';
 import { ensureTimeInWindow } from '../../support/window.ts';
-import { waitForClosedBreakers } from '../../faults/harness.ts';
-import { RestartableRedis } from '../../faults/restartable-redis.ts';
 
 const files = {
   'shop.yaml': `domain: shop
