@@ -36,10 +36,12 @@ export function createSiblingsRoute({ bodies, receiveHits }: SiblingsRouteOption
     else {
       // A worker's answer takes time, so the message counts as refused until then.
       refusals.add(address, 1);
-      if (await receiveHits(body.bytes, Number(parseQuery(request).get('worker')))) {
-        refusals.add(address, -1);
-        response.writeHead(204).end();
-      } else sendText(response, 403, 'not a current message for this replica\n');
+      const reply = await receiveHits(body.bytes, Number(parseQuery(request).get('worker')));
+      if (reply !== 'refused') refusals.add(address, -1);
+      if (reply === 'accepted') response.writeHead(204).end();
+      else if (reply === 'declined')
+        sendText(response, 409, 'cannot take this handover: try another replica\n');
+      else sendText(response, 403, 'not a current message for this replica\n');
     }
   };
 }

@@ -15,6 +15,7 @@ import {
 } from '../../limiter/usage/usage-counters.ts';
 import { wallNow } from '../../runtime/clocks.ts';
 import type { RedisSettings } from '../../settings/settings.ts';
+import { type DepartedReport, isDepartedReport } from './departed-report.ts';
 import { sumInheritedUsage } from './inherited-usage.ts';
 import {
   addRecord,
@@ -37,6 +38,8 @@ export interface JournalWriterOptions {
 const RETENTION_FACTOR = 1.25;
 /** Large enough to tell two attempts apart, and small enough for billions of requests in a period. */
 const NONCE_MAX = 2 ** 22;
+/** The reports of stopped siblings, as JSON. An ordinary one has less than 1 KB. */
+const DEPARTED_BYTES_MAX = 4 * 1024 * 1024;
 /** Other error replies, such as LOADING, are part of an outage. */
 const LASTING_ERROR = /^(?:NOPERM|ERR|WRONGTYPE|OOM) /;
 
@@ -58,6 +61,10 @@ export class JournalWriter {
   #awaitsReplay = false;
   #needsWitnesses = true;
   #hasLeft = false;
+  /** The reports of stopped siblings that the journal still lacks, with their sizes. */
+  readonly #departed = new Map<DepartedReport, number>();
+  /** Set while a sibling may have this process's reports, which must then not be written here too. */
+  #isHandingOver = false;
   readonly #closing = new AbortController();
   /** How long a gap can concern a period that is still kept. */
   #retentionMs: DurationMs = 0;
@@ -139,6 +146,33 @@ export class JournalWriter {
     return this.#hasLeft || isUnknown || this.failure !== null;
   }
 
+  /** See `JournalReports`. Call it only while stopping, when the store holds no write that Redis missed. */
+  async handOver(send: (report: DepartedReport) => Promise<boolean>): Promise<boolean> {
+    if (this.#writesInFlight > 0) return false;
+    this.#isHandingOver = true;
+    const parts: DepartedReport['parts'] = [
+      [this.#sequence, [...(this.#unconfirmed ?? [])]],
+      [this.#sequence + 1, [...this.#pending]],
+    ];
+    for (const report of this.#departed.keys())
+      if (await send(report)) this.#departed.delete(report);
+    const own = { process: this.#process, known: this.#known, parts };
+    if (this.#departed.size === 0 && !this.#hasLeft) this.#hasLeft = await send(own);
+    this.#isHandingOver = this.#hasLeft;
+    return true;
+  }
+
+  /** See `JournalReports`. */
+  takeOver(report: unknown): boolean {
+    if (!isDepartedReport(report)) return false;
+    const bytes = Buffer.byteLength(JSON.stringify(report));
+    if (this.#departed.values().reduce((sum, size) => sum + size, bytes) > DEPARTED_BYTES_MAX)
+      return false;
+    this.#departed.set(report, bytes);
+    this.#awaitsReplay = true;
+    return true;
+  }
+
   close(): void {
     this.#closing.abort();
     this.#journal.close();
@@ -157,11 +191,12 @@ export class JournalWriter {
 
   async #send(isLast: boolean): Promise<void> {
     const { signal } = this.#closing;
-    if (signal.aborted) return;
+    if (signal.aborted || this.#isHandingOver) return;
     const { redis, keyPrefix, isReplaying } = this.#options;
     // Totals wait for the replay, or they would exceed the rows. Hits that the replay gives up then show as missing.
     this.#awaitsReplay &&= isReplaying();
     const isFlushed = this.#unconfirmed === null && !this.#awaitsReplay;
+    const departed = isFlushed ? [...this.#departed.keys()] : [];
     if (this.#unconfirmed === null) {
       this.#sequence += 1;
       this.#unconfirmed = isFlushed ? this.#pending : new Map();
@@ -187,8 +222,30 @@ export class JournalWriter {
       state = (await write()) as JournalState;
     }
     this.#inherited = undefined;
-    this.#hasLeft = isLast && isFlushed;
     if (state.epoch !== this.#known?.epoch) this.#needsWitnesses = true;
     [this.#known, this.#unconfirmed, this.failure] = [state, null, null];
+    for (const sibling of departed) await this.#writeDeparted(sibling, report);
+    this.#hasLeft ||= isLast && isFlushed && this.#departed.size === 0;
+  }
+
+  /** The write that removes the process has no records, because the journal could not recognize its repetition. */
+  async #writeDeparted(departed: DepartedReport, ownReport: object): Promise<void> {
+    const { process, known, parts } = departed;
+    for (const [index, [sequence, records]] of [...parts, [0, []] as const].entries()) {
+      if (this.#isHandingOver || !this.#departed.has(departed)) return;
+      const isLast = index === parts.length;
+      // If the reply to the last write is lost, the records must not be written again.
+      if (isLast) departed.parts = [];
+      await this.#journal.write({
+        ...ownReport,
+        process,
+        known,
+        sequence,
+        records,
+        isFlushed: isLast,
+        isLast,
+      });
+    }
+    this.#departed.delete(departed);
   }
 }

@@ -22,7 +22,7 @@ import type { RedisSettings } from '../../settings/settings.ts';
 import { resolveRedisForKey } from '../../telemetry/events/event-redis.ts';
 
 /** `hits` is 0 if the size is unknown. `expiresAt` is 0 for a process that still reports. */
-type JournalRecord = readonly [from: WallMs, to: WallMs, hits: number, expiresAt: WallMs];
+export type JournalRecord = readonly [from: WallMs, to: WallMs, hits: number, expiresAt: WallMs];
 
 /** By field. */
 export type Records = Map<string, JournalRecord>;

@@ -48,7 +48,7 @@ async function serve(options: Partial<HttpServerOptions> = {}): Promise<string> 
       whyUnhealthy: () => null,
       whyNotReady: () => null,
       isStoreUnresponsive: () => false,
-      receiveHits: async () => false,
+      receiveHits: async () => 'refused' as const,
       log,
       ...options,
     }),

@@ -27,7 +27,7 @@ async function serve(limits: Partial<HttpLimits>, options: Partial<HttpServerOpt
     whyUnhealthy: () => null,
     whyNotReady: () => null,
     isStoreUnresponsive: () => false,
-    receiveHits: async () => false,
+    receiveHits: async () => 'refused' as const,
     log: () => {},
     limits: { ...DEFAULT_HTTP_LIMITS, ...limits },
     ...options,

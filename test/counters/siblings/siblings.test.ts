@@ -33,7 +33,7 @@ async function startPair() {
     bodies: new BodyMemory({ bodyBytesMax: 100, totalBytesMax: 8_000_000 }),
     receiveHits: async (message) => {
       state.decrypted += 1;
-      return inbox.receive(message);
+      return receiver.siblings.receive(message);
     },
   });
   const { port, address } = await startHttpServer((request, response) => {

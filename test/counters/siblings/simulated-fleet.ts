@@ -1,9 +1,10 @@
-/** Replicas with the real limiter, fallback, outbox and inbox. The clock, the network and Redis are simulated. */
+/** Replicas with the real limiter, fallback, outbox, inbox and handover. The clock, the network and Redis are simulated. */
 import { setImmediate } from 'node:timers/promises';
 import { Code } from '../../../src/core/verdict/response.ts';
 import { GuardedCounterStore } from '../../../src/counters/guarded/guarded-counter-store.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import type { Batch } from '../../../src/counters/siblings/batch.ts';
+import { type Delivery, Handover, type Receiver } from '../../../src/counters/siblings/handover.ts';
 import { Inbox } from '../../../src/counters/siblings/inbox.ts';
 import { Outbox } from '../../../src/counters/siblings/outbox.ts';
 import { seal } from '../../../src/counters/siblings/seal.ts';
@@ -31,6 +32,13 @@ export class SimulatedFleet {
   readonly replicas;
   /** Every batch that has left any replica. */
   readonly batches: (Batch & { isFull: boolean })[] = [];
+  /** The replicas that have stopped, by index. They get no requests and take no handover. */
+  readonly stopped = new Set<number>();
+  /** Carries a handover message to the replica `to`. Replace it to inject faults. */
+  carry = async (to: number, message: Buffer): Promise<Delivery> => {
+    const reply = this.replicas[to]!.handover.receive(message);
+    return reply === 'refused' ? 'unknown' : reply;
+  };
   readonly #timers = new Set<{ at: number; task: () => void }>();
 
   /** `descriptors` is the YAML list of the domain `d`. */
@@ -38,13 +46,18 @@ export class SimulatedFleet {
     const rules = parseTestDescriptors(
       `domain: d\ncosts: upfront\non_store_failure: local\ndescriptors: ${descriptors}`,
     );
-    this.replicas = Array.from({ length: size }, () => this.#startReplica(size, rules));
+    this.replicas = Array.from({ length: size }, (_, index) =>
+      this.#startReplica(index, size, rules),
+    );
+    for (const { handover } of this.replicas)
+      for (const { inbox } of this.replicas) handover.trust(inbox.key);
   }
 
-  #startReplica(size: number, rules: ReturnType<typeof parseTestDescriptors>) {
+  #startReplica(index: number, size: number, rules: ReturnType<typeof parseTestDescriptors>) {
     const { now } = this;
     const memory = new MemoryCounterStore({ now });
-    const inbox = new Inbox(memory, now);
+    const handover = new Handover(now, () => this.#listReceivers(index));
+    const inbox = new Inbox(memory, now, handover.identity.key);
     const outbox = new Outbox({
       now,
       countSiblings: () => size - 1,
@@ -59,7 +72,36 @@ export class SimulatedFleet {
     const local = { store: memory, replicas: 1, mayHaveSiblings: size > 1, siblings, now };
     const guard = new GuardedCounterStore({ inner: this.redis, local, monotonic: now });
     const options = { store: guard, sharedKeyPrefix: '', monotonicNow: now, wallNow: now };
-    return { guard, memory, inbox, world: createWorld(rules, options) };
+    const journal = { handOver: async () => true, takeOver: () => false };
+    handover.owner = { replay: guard.replay, journal, isDraining: () => this.stopped.has(index) };
+    return { guard, memory, inbox, handover, world: createWorld(rules, options) };
+  }
+
+  #listReceivers(sender: number): Receiver[] {
+    return this.replicas
+      .map(
+        ({ inbox: { key } }, index): Receiver => ({
+          key,
+          post: (message) => this.carry(index, message),
+        }),
+      )
+      .filter((_, index) => index !== sender);
+  }
+
+  get #running() {
+    return this.replicas.filter((_, index) => !this.stopped.has(index));
+  }
+
+  /**
+   * Stops a replica whose wait for Redis has ended, and resolves to the number of ledger entries that it takes with it.
+   * If some can be neither handed over nor replayed, the stop lasts until the signal aborts.
+   */
+  async stop(index: number, signal = AbortSignal.timeout(1000)): Promise<number> {
+    const { guard, handover } = this.replicas[index]!;
+    this.stopped.add(index);
+    await handover.run(signal);
+    guard.replay.stop();
+    return guard.replay.entries;
   }
 
   #deliver(batch: Batch & { isFull: boolean }, sender: Inbox): void {
@@ -85,9 +127,10 @@ export class SimulatedFleet {
     this.advanceTo(this.elapsedMs + ms);
   }
 
-  /** Returns whether the request is allowed. `route` may exceed the number of replicas. */
+  /** Returns whether the request is allowed. `route` may exceed the number of running replicas. */
   send(route: number, request: string): boolean {
-    const { world } = this.replicas[route % this.replicas.length]!;
+    const running = this.#running;
+    const { world } = running[route % running.length]!;
     return sendRequest(world, request).overallCode === Code.OK;
   }
 
@@ -107,8 +150,8 @@ export class SimulatedFleet {
 
   async recover(): Promise<void> {
     this.redis.setFailure(null);
-    for (const { guard } of this.replicas) guard.replay.schedule();
-    while (this.replicas.some(({ guard }) => guard.replay.entries > 0)) await setImmediate();
+    for (const { guard } of this.#running) guard.replay.schedule();
+    while (this.#running.some(({ guard }) => guard.replay.entries > 0)) await setImmediate();
   }
 
   [Symbol.dispose](): void {

@@ -76,10 +76,10 @@ describe.each([
   });
 
   test.each(['SIGKILL', 'SIGTERM'] as const)(
-    'a replica that gets %s in an outage leaves a note with the time',
+    'a replica that gets %s in an outage, and has no sibling, leaves a note with the time',
     async (signal) => {
       const { servers, target, weir, spend, awaitNote } = await setUp(isCluster, isCluster ? 1 : 0);
-      const survivor = await startWeir(servers);
+      const survivor = await startWeir(servers, { env: { LOCAL_LIMITER_REPLICAS: '2' } });
       await target.call('SAVE');
       await target.kill();
       await spend();

@@ -1,98 +1,25 @@
 /** What a process reports to the usage journal, and what a listing reads from it, on a real Redis. */
 // @module-tag slow
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Unit } from '../../../src/core/rules/unit.ts';
-import { EPOCH_CALENDAR } from '../../../src/core/rules/window.ts';
-import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
+import { describe, expect, test, vi } from 'vitest';
 import { sumInheritedUsage } from '../../../src/customers/usage/inherited-usage.ts';
-import { addRecord, type Records, UsageJournal } from '../../../src/customers/usage/journal.ts';
-import { JournalWriter } from '../../../src/customers/usage/journal-writer.ts';
-import type { ChargeGroup, ChargeListener } from '../../../src/limiter/counter-store.ts';
-import {
-  chargeUsage,
-  type UsageKind,
-  UsagePeriod,
-} from '../../../src/limiter/usage/usage-counters.ts';
+import { addRecord, type Records } from '../../../src/customers/usage/journal.ts';
+import type { JournalWriter } from '../../../src/customers/usage/journal-writer.ts';
 import { buildGroup } from '../../contract/charges.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { parseTestDescriptors } from '../../support/limits-text.ts';
-import { connectRedis } from '../../support/redis/redis-access.ts';
 import { compileDomain } from '../../support/rules.ts';
-import { closeAfterTest } from '../../support/runner/closing.ts';
-import { parseTestSettings } from '../../support/settings.ts';
-import { START, startClock, WITHOUT_TIME } from './clock.ts';
 import { interceptReplies } from './replies.ts';
-
-const NOW = Date.parse(START);
-const HOUR_MS = 3_600_000;
-const KEY = 'p:weir:usage-journal';
-
-/** The hour that begins at NOW. */
-function createPeriod(domain: string, isWildcard = false): UsagePeriod {
-  const scope = `p:h${domain.length}:${domain},4:user=`;
-  const window = EPOCH_CALENDAR.getWindow(Unit.HOUR);
-  return new UsagePeriod({
-    keyPrefix: 'p:',
-    scope,
-    window,
-    start: NOW,
-    keptPeriods: 1,
-    isWildcard,
-  });
-}
-const [SHOP, BLOG] = [createPeriod('shop'), createPeriod('blog')];
-
-const toSettings = (port: number) => parseTestSettings({ REDIS_URL: `127.0.0.1:${port}` }).redis!;
-
-/** A writer whose counters are in memory. While `held` is an array, the store's replies collect in it. */
-function startWriter(port: number) {
-  const memory = new MemoryCounterStore({ now: () => NOW, repeat: () => () => {} });
-  const state = {
-    isDown: false,
-    isReplaying: false,
-    hidesRetries: false,
-    held: null as (() => void)[] | null,
-  };
-  const charge = (groups: readonly ChargeGroup[], listener: ChargeListener): void => {
-    if (state.held !== null) return void state.held.push(() => memory.charge(groups, listener));
-    // The memory store marks a group that it has skipped, which Redis does not.
-    if (state.hidesRetries)
-      return memory.charge(
-        groups.map((group) => ({ ...group })),
-        listener,
-      );
-    if (!state.isDown) return memory.charge(groups, listener);
-    for (const { charges } of groups) for (const missed of charges) missed.degraded = 'unavailable';
-    listener.onComplete(groups);
-  };
-  const options = { redis: toSettings(port), keyPrefix: 'p:', store: { charge } };
-  const writer = closeAfterTest(
-    new JournalWriter({ ...options, isReplaying: () => state.isReplaying }),
-  );
-  const record = (kind: UsageKind, hits: number, requestId = '', period = SHOP): void =>
-    chargeUsage(writer, [period.createCharge(kind, 'ann', hits)], undefined, requestId);
-  return { writer, memory, state, record };
-}
-
-async function setUp() {
-  const clock = await startClock(WITHOUT_TIME);
-  const port = clock.redisPort as number;
-  const journal = closeAfterTest(new UsageJournal(toSettings(port), 'p:'));
-  // A listing would wait for a recent gap to close.
-  const deadline = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(AbortSignal.abort());
-  onTestFinished(() => deadline.mockRestore());
-  /** Summarizes the entries as `KIND FROM..TO HITS`, in seconds after NOW. Omits the note of every new installation. */
-  const read = async (afterMs = 0): Promise<string[]> =>
-    (await journal.read(NOW + afterMs))
-      .filter(({ kind }) => kind !== 'partial_period')
-      .map(
-        ({ kind, from, to, hits }) =>
-          `${kind} ${(from - NOW) / 1000}..${(to - NOW) / 1000} ${hits}`,
-      )
-      .toSorted();
-  const moveTo = (afterMs: number) => clock.moveTo(new Date(NOW + afterMs).toISOString());
-  return { ...startWriter(port), port, redis: connectRedis(port), journal, deadline, read, moveTo };
-}
+import {
+  BLOG,
+  createPeriod,
+  HOUR_MS,
+  KEY,
+  NOW,
+  SHOP,
+  setUp,
+  startWriter,
+  toSettings,
+} from './writer-fixture.ts';
 
 describe('a writer', () => {
   test("adds each allowed, rejected and refunded hit once to its period's total", async () => {
@@ -442,5 +369,81 @@ describe('the usage of a release without a journal', () => {
     await redis.set(WITNESS, 'text');
     await expect(sumHits()).rejects.toMatchObject({ code: 'unavailable' });
     await expect.poll(() => redis.info('clients')).toContain('connected_clients:2\r');
+  });
+});
+
+describe('a handover', () => {
+  /** `writer` has reported 1 hit, and has 2 more from an outage. */
+  async function setUpStop() {
+    const stopping = await setUp();
+    stopping.record('allowed', 1);
+    await stopping.writer.report();
+    stopping.record('allowed', 2);
+    return stopping;
+  }
+  const sendTo = (receiver: JournalWriter) => async (report: object) =>
+    receiver.takeOver(JSON.parse(JSON.stringify(report)));
+
+  test("keeps the stopped process's note until the sibling has replayed its hits", async () => {
+    const { writer, port, read } = await setUpStop();
+    const sibling = startWriter(port);
+    sibling.state.isReplaying = true;
+    await writer.handOver(sendTo(sibling.writer));
+    expect(await writer.leave()).toBe(true);
+    await sibling.writer.report();
+    const gap = 'unflushed_hits -3..10 0';
+    // One gap is the sibling's own.
+    expect(await read(10_000)).toEqual(['total 0..3600 1', gap, gap]);
+    sibling.state.isReplaying = false;
+    expect(await sibling.writer.leave()).toBe(true);
+    expect(await read(60_000)).toEqual(['total 0..3600 3']);
+  });
+
+  test.each([1, 2, 3, 4])('counts each total once if reply %i is lost', async (lostReply) => {
+    const { writer, port, read } = await setUpStop();
+    const sibling = startWriter(port);
+    await writer.handOver(sendTo(sibling.writer));
+    interceptReplies(
+      'EVALSHA',
+      (count) => count === lostReply && Promise.reject(new Error('lost')),
+    );
+    await sibling.writer.report();
+    expect(await sibling.writer.leave()).toBe(true);
+    expect(await read(60_000)).toEqual(['total 0..3600 3']);
+  });
+
+  test('passes through a sibling that stops too', async () => {
+    const { writer, port, read } = await setUpStop();
+    const [second, third] = [startWriter(port), startWriter(port)];
+    await second.writer.report();
+    second.record('allowed', 4);
+    await writer.handOver(sendTo(second.writer));
+    await second.writer.handOver(sendTo(third.writer));
+    expect(await third.writer.leave()).toBe(true);
+    expect(await read(60_000)).toEqual(['total 0..3600 7']);
+  });
+
+  test('that is declined leaves the report with its process', async () => {
+    const { writer, read } = await setUpStop();
+    await writer.handOver(async () => false);
+    expect(await writer.leave()).toBe(true);
+    expect(await read(60_000)).toEqual(['total 0..3600 3']);
+  });
+
+  test('of an invalid report, or beyond 4 MiB, is declined', async () => {
+    const { writer } = await setUp();
+    const build = (record: unknown[], field = 'total a') => ({
+      process: 'f'.repeat(16),
+      parts: [[1, [[field, record]]]],
+    });
+    const large = () => build([0, 0, 1, 0], `total ${'a'.repeat(3_000_000)}`);
+    const reports = [null, build([0, 0, '1', 0]), build([0, 0, 1, 0], 'state'), large(), large()];
+    expect(reports.map((report) => writer.takeOver(report))).toEqual([
+      false,
+      false,
+      false,
+      true,
+      false,
+    ]);
   });
 });
