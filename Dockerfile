@@ -1,4 +1,4 @@
-# The base image can be any Linux with `sh` and Node.js 26.1 or later on its PATH. The tag tracks the latest security
+# The base image can be any Linux with `sh` and Node.js 26 or later on its PATH. The tag tracks the latest security
 # fixes, and release builds pin its digest.
 ARG BASE=node:26-bookworm-slim
 # The build stage also needs npm.

@@ -30,8 +30,8 @@ const ASSET_EXTENSIONS = ['.lua', '.html', '.css', '.svg'];
 const BYTECODE_FILE = 'bytecode.cache';
 const CONSOLE_FOLDER = 'console';
 /** npm only warns about `engines`, and an older Node would fail later, such as in the middle of a reload. */
-const NODE_CHECK = `if (Number.parseInt(process.versions.node, 10) < 26 || process.versions.node.startsWith('26.0.')) {
-  console.error('weir: this is Node.js ' + process.versions.node + '. Install Node.js 26.1 or later');
+const NODE_CHECK = `if (Number.parseInt(process.versions.node, 10) < 26) {
+  console.error('weir: this is Node.js ' + process.versions.node + '. Install Node.js 26 or later');
   process.exit(2);
 }`;
 

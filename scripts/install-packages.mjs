@@ -13,6 +13,7 @@ import { withFileLock } from './exclusive.mjs';
 import { buildNpmCommand } from './npm-command.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
+const NODE_MAJOR_MIN = 26;
 
 /**
  * Returns the paths of the packages in `lock` that are missing or have the wrong version.
@@ -70,8 +71,10 @@ function install() {
 /** Throws on an older Node.js, where the bundler or the source would fail with an unrelated error. */
 export function checkNodeVersion() {
   const { versions, execPath } = process;
-  if (Number.parseInt(versions.node, 10) < 26 || versions.node.startsWith('26.0.'))
-    throw new Error(`${execPath} is Node.js ${versions.node}. Use Node.js 26.1 or later`);
+  if (Number.parseInt(versions.node, 10) < NODE_MAJOR_MIN)
+    throw new Error(
+      `${execPath} is Node.js ${versions.node}. Use Node.js ${NODE_MAJOR_MIN} or later`,
+    );
 }
 
 /** @param {{ runtimeOnly?: boolean }} [options] */

@@ -1,5 +1,5 @@
 /** These are not unit tests, because recording a profile stops V8's coverage collection in the process. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import {
   createDebugServer,
   type DebugServerOptions,
@@ -45,6 +45,18 @@ describe('a profile', () => {
     expect(response.headers.get('content-disposition')).toContain(extension);
     expect(await response.json()).toHaveProperty(field);
     expect(taken).toEqual([`${extension.replace('profile', '')} 1 127.0.0.1`]);
+  });
+
+  it('stays valid JSON if it samples a regular expression with a backslash', async () => {
+    const response = fetch(`${base}/debug/pprof/profile?seconds=1`);
+    // A profile names only the expressions that are compiled while it records, so each turn has a new one.
+    let turn = 0;
+    const work = setInterval(() => {
+      const pattern = new RegExp(String.raw`^(?:\w+\.)*turn${turn++}$`);
+      for (let n = 0; n < 100; n++) pattern.test('a.'.repeat(2000));
+    });
+    onTestFinished(() => clearInterval(work));
+    expect(JSON.stringify(await (await response).json())).toContain('RegExp: ');
   });
 
   it.each(['0', '61', '-1', '1.5', 'x', '', '1e1'])(
