@@ -89,7 +89,7 @@ function findDelay(reading: Reading, remaining: number, context: TimeContext): R
   const cost = hitsToFit(reading, context.isAtomic);
   if (limit.isShadow || action === 'refund' || (!reading.isOver && remaining >= cost)) return NONE;
   if (limit.kind === 'fixed_window') return untilWindowEnds(reading, context);
-  if (cost > limit.capacity) return UNSPECIFIED;
+  if (Math.max(1, cost) > limit.capacity) return UNSPECIFIED;
   const exact = untilCount(reading, limit.capacity - cost, context);
   // A CHECK and a reported cost of 0 only read the counter, so their delays are upper bounds too.
   const hasExactReset =
