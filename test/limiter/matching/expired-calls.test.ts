@@ -15,6 +15,7 @@ const LIMITS = `descriptors:
   - { key: tokens, rate_limit: { unit: minute, requests_per_unit: 9 } }
   - { key: recent, rate_limit: { unit: minute, requests_per_unit: 2, algorithm: sliding_window } }
   - { key: drip, rate_limit: { unit: day, requests_per_unit: 9, algorithm: token_bucket } }
+  - { key: quota, quota_mode: true, rate_limit: { unit: minute, requests_per_unit: 2 } }
   - { key: banned, rate_limit: { unit: minute, requests_per_unit: 0 } }
 `;
 
@@ -41,6 +42,10 @@ testScenarios(LIMITS, {
         count hourly=a 5, count billed=a 5, usage allowed=5, tokens=a rejected`,
     ]),
   ),
+  'an exhausted short quota keeps no all-or-nothing call from long limits': `with charge: all_or_nothing,
+    quota=a x2, quota=a + billed=a expired pause=500 x5, count billed=a 5, usage allowed=5`,
+  'a short quota counts expired calls that are not all-or-nothing':
+    'quota=a expired pause=500, count quota=a 1',
   'expired calls count toward a short limit with keep_periods':
     'brief=a expired x3, count brief=a 3',
   'expired calls are billed beyond a short limit':
