@@ -40,6 +40,8 @@ const declaring = (descriptor_value: string): object => ({
 const NOT_COUNTED = "^unpaired: 'user=.' is sent only as a CHECK";
 const LOST = '^unpaired: .*Set stream_done_quota_mode: CONSUME';
 const LOCKOUT = { block_for: '1h' };
+const RESERVE = { ...USER, hits_addend: { number: 2 } };
+const RESERVATION = [RESERVE, { ...REFUND, ...AFTER }];
 const SLOT_ITEMS = [TENANT, release(FILTER)];
 
 testRows('modes', [
@@ -55,6 +57,12 @@ testRows('modes', [
   ['a ban without a report', sending(MODES, [USER], limit({ requests_per_unit: 0 }))],
   ['a refund before the response', sending(MODES, [USER, REPORT, REFUND]), '^invalid: .*fails'],
   ['a refund after the response', sending(MODES, [USER, REPORT, { ...REFUND, ...AFTER }])],
+  ['a reservation', sending(MODES, [...RESERVATION, REPORT]), '^unpaired: .*reserves nothing'],
+  ['a checked cost without a refund', sending(MODES, [RESERVE, REPORT])],
+  [
+    'a reservation in its own filter',
+    twoFilters({ ...MODES, rate_limits: [REPORT] }, { rate_limits: RESERVATION }),
+  ],
   ['a concurrency limit', sending(MODES, SLOT_ITEMS, SLOTS.limits), '^unpaired: .*takes no slot'],
   [
     'slots in their own filter',
