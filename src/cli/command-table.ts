@@ -49,6 +49,6 @@ export const GROUPS: Readonly<Record<string, string>> = {
   counter: 'Show, reset or credit the counters of a descriptor',
   customer: "Manage customers' plans, own limits, billing days and blocks",
   lockout: 'List or lift the lockouts that block_for starts',
-  override: 'Manage temporary overrides and customer limits',
+  override: 'Manage temporary overrides; for permanent limits, use weir customer',
   raft: 'Inspect the storage of a Raft voter',
 };
