@@ -29,6 +29,8 @@ const TIMEOUTS = {
   fetchMs: 30_000,
   /** Logins share a failure for this long, which bounds the requests to Google. */
   failureMs: 1000,
+  /** A token that Redis refuses is fetched again at most this often, whatever the number of servers. */
+  refusalMs: 5000,
 };
 
 // The library would first probe for a metadata server, and remember one failed probe until the process exits.
@@ -48,6 +50,7 @@ export class GoogleTokens {
   #fetch: Promise<string> | null = null;
   /** When `#fetch` stops being shared. Infinity while it is pending. */
   #sharedUntil: MonotonicMs = 0;
+  #keptUntil: MonotonicMs = 0;
 
   constructor(timeouts = TIMEOUTS) {
     this.#timeouts = timeouts;
@@ -61,6 +64,14 @@ export class GoogleTokens {
     const token = await awaitWithin(this.#fetch, loginMs);
     if (token === undefined) throw createError(`no response in ${loginMs / 1000} s`);
     return token;
+  }
+
+  /** Call this when Redis refuses the token. A corrected service account would otherwise apply only after an hour. */
+  discardRefused(): void {
+    const now = performance.now();
+    if (now < this.#keptUntil) return;
+    this.#keptUntil = now + this.#timeouts.refusalMs;
+    this.#auth = createAuth();
   }
 
   async #fetchToken(): Promise<string> {

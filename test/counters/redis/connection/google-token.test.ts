@@ -8,7 +8,7 @@ import { GOOGLE_TOKEN, useGoogleMock } from '../../../support/servers/google-moc
 
 const TOKEN_PATH =
   '/computeMetadata/v1/instance/service-accounts/default/token?scopes=https://www.googleapis.com/auth/cloud-platform';
-const PATIENT = { loginMs: 60_000, fetchMs: 60_000, failureMs: 0 };
+const PATIENT = { loginMs: 60_000, fetchMs: 60_000, failureMs: 0, refusalMs: 60_000 };
 
 test('logins share one request to the metadata server, and send it nothing else', async () => {
   const { requests } = await useGoogleMock();
@@ -27,6 +27,18 @@ test('a token is replaced in its last 225 s, and no sooner', async () => {
   };
   const results = [await offer('a', 225), await offer('b', 225), await offer('c', 260)];
   expect([...results, await offer('d', 3600)]).toEqual(['a', 'b', 'c', 'c']);
+});
+
+test('a refused token is fetched again, but not after every refusal', async () => {
+  const { behavior } = await useGoogleMock();
+  const tokens = new GoogleTokens(PATIENT);
+  const results: string[] = [];
+  for (const token of ['a', 'b', 'c']) {
+    behavior.token = token;
+    results.push(await tokens.get());
+    tokens.discardRefused();
+  }
+  expect(results).toEqual(['a', 'b', 'b']);
 });
 
 test('HTTPS_PROXY does not apply to the metadata server', async () => {
