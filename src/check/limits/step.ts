@@ -43,7 +43,7 @@ const CHECK_RESULT_SYNTAX = /^(?:allowed|rejected(?: by .+)?)$/;
 const FIELD_EXAMPLES =
   "'plan NAME', '5000/hour', 'NAME=5000', 'billing day 15', 'blocked' or 'unblocked'";
 const RESULT_EXAMPLES =
-  "'allowed', 'rejected', '5 allowed, then rejected', 'no limit' or 'limited by NAME'";
+  "'allowed', 'rejected', '5 allowed, then rejected', 'costs 400, allowed', 'checks 400, rejected', 'no limit' or 'limited by NAME'";
 
 /** Parses one line of a test. `text` is the part before the colon and `result` the part after it. */
 export function parseStep(text: string, result: string): Step | Invalid {

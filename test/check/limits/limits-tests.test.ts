@@ -124,7 +124,7 @@ tests:
 `;
   expect(runCheck(text)).toEqual([
     ':2:1 test: unknown key: expected domain or tests',
-    ":4:3 path=/cart: invalid result '5 passed': use 'allowed', 'rejected', '5 allowed, then rejected', 'no limit' or 'limited by NAME'",
+    ":4:3 path=/cart: invalid result '5 passed': use 'allowed', 'rejected', '5 allowed, then rejected', 'costs 400, allowed', 'checks 400, rejected', 'no limit' or 'limited by NAME'",
     ':5:3 checkout: invalid request: use key=value. If this line is a test title, put a list of steps under it',
     ":8:7 user=eve: each step must be its own list entry: add '- ' before this line",
     ':10:3 path=/a: duplicate test: to repeat a request, use a list of steps under a title',
