@@ -2,7 +2,7 @@
 
 import { NO_LIMIT_OPTIONS } from '../core/rules/limits-file.ts';
 import type { WallMs } from '../core/time.ts';
-import { Check, isExhausted } from '../core/verdict/check.ts';
+import { Check, leavesNoRoom } from '../core/verdict/check.ts';
 import { buildDynamicMetadata } from '../core/verdict/dynamic-metadata.ts';
 import type { DegradedReason } from '../core/verdict/failure-mode.ts';
 import {
@@ -138,7 +138,7 @@ function takesPrecedence(check: Check, current: Check): boolean {
   if ((check.rule.options.isHidden === true) !== isCurrentHidden) return isCurrentHidden;
   // Prefer an enforced limit to one in shadow mode.
   if (check.rule.shadowMode !== current.rule.shadowMode) return current.rule.shadowMode;
-  if (isExhausted(check) && isExhausted(current)) return check.resetMs > current.resetMs;
+  if (leavesNoRoom(check) && leavesNoRoom(current)) return check.resetMs > current.resetMs;
   return computeRemainingFraction(check) < computeRemainingFraction(current);
 }
 
@@ -164,7 +164,7 @@ function extendResetTimes(decision: Decision, options: RespondOptions): void {
 }
 
 function isExhaustedLimit(check: Check): boolean {
-  return check.rule !== null && isExhausted(check);
+  return check.rule !== null && leavesNoRoom(check);
 }
 
 /** Whether the request uses only features of envoyproxy/ratelimit, whose response Weir must then match. */
