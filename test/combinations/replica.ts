@@ -51,6 +51,7 @@ export interface CounterJson {
 export interface ExplainedJson {
   readonly unlimited?: boolean;
   readonly count?: number | null;
+  readonly countFailure?: string;
   readonly remaining?: number;
   readonly fromRequest?: boolean;
 }

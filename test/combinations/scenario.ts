@@ -34,6 +34,8 @@ const HISTORY_LENGTH = 16;
 /** Above this number of possible states, the scenario reads counters to find out which state is real. */
 const STATES_MAX = 6;
 const INSPECTION_PROBABILITY = 0.04;
+/** An inspection has a fixed Redis timeout, which a stalled machine can exceed. It then has no count to compare. */
+const READ_TIMEOUT = 'no reply from Redis';
 
 export class Scenario {
   readonly #domain: Domain;
@@ -199,7 +201,9 @@ export class Scenario {
     this.note(() => `replica ${index}: ${command} ${formatEntries(entries)}`);
     const lines = await until(
       read,
-      ([first]) => !isAwaited || first?.includes('from request') === true,
+      (found) =>
+        !found.some((line) => line.includes(READ_TIMEOUT)) &&
+        (!isAwaited || found[0]?.includes('from request') === true),
     );
     this.#oracle.observeCounters(entries, command, lines);
   }

@@ -140,6 +140,7 @@ export function formatCounter(counter: CounterJson): string {
   return [`counter ${allows}: ${used} of ${capacity}`, ...notes.filter(Boolean)].join(', ');
 }
 
-export function formatExplained({ count, remaining, fromRequest }: ExplainedJson): string {
-  return `explain count=${count} remaining=${remaining}${fromRequest ? ', from request' : ''}`;
+export function formatExplained(explained: ExplainedJson): string {
+  const { count, countFailure, remaining, fromRequest } = explained;
+  return `explain count=${count ?? countFailure} remaining=${remaining}${fromRequest ? ', from request' : ''}`;
 }
