@@ -25,6 +25,7 @@ export function applyBan(check: Check, decision: Decision, now: WallMs): void {
   if (check.isRefund || forced === 'open' || forced === 'closed') return;
   const { window } = check.limit;
   check.isBanned = true;
+  decision.wasAllOrNothing ||= decision.isAllOrNothing;
   check.resetMs = isConcurrencyWindow(window)
     ? CONCURRENCY_RESET_MS
     : window.computeRemainingMs(now);

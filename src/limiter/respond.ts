@@ -169,13 +169,11 @@ function isExhaustedLimit(check: Check): boolean {
 
 /** Whether the request uses only features of envoyproxy/ratelimit, whose response Weir must then match. */
 function mustMatchReference(
-  { isAllOrNothing, isReadOnly, checks, statuses }: Decision,
+  { isAllOrNothing, wasAllOrNothing, checks }: Decision,
   options: RespondOptions,
 ): boolean {
   if (options.addsRetryAfter === true || options.headers?.policy === true) return false;
-  // A CHECK is never all-or-nothing, even if a descriptor has several limits.
-  if (isReadOnly && checks.length > statuses.length) return false;
-  return !isAllOrNothing && !checks.some(usesWeirOnlyOptions);
+  return !isAllOrNothing && !wasAllOrNothing && !checks.some(usesWeirOnlyOptions);
 }
 
 function usesWeirOnlyOptions({ rule, limit }: Check): boolean {

@@ -1,5 +1,7 @@
 /** CHECK asks whether a cost would fit, and CONSUME reports it afterward. */
 import { describe, expect, test } from 'vitest';
+import { parseLimits } from '../../../src/config/parse-limits.ts';
+import { mergeDomainSettings } from '../../../src/config/parsed-limits.ts';
 import { CallMode } from '../../../src/core/rules/request.ts';
 import { Code } from '../../../src/core/verdict/response.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
@@ -138,6 +140,19 @@ describe('a rejected CHECK', () => {
     const world = createWorld(RULES);
     sendRequest(world, 'several=a@9');
     expect(sendRequest(world, 'several=a@4', CHECK).statuses[0]?.resetSeconds).toBe(3600);
+  });
+
+  test.each([
+    ['a CHECK', 'a=a@2~1/minute + a=b@2~1/hour', CHECK],
+    ['a CONSUME', 'a=a@2~1/minute + a=b@2~1/hour', CONSUME],
+    ['a ban', 'a=a~0/minute + a=b,weir_cost=reported@2~1/hour', {}],
+  ])('resets with the last limit of an all-or-nothing domain, as with %s', (_, text, extra) => {
+    const world = createWorld(
+      RULES,
+      {},
+      mergeDomainSettings([parseLimits('d.yaml', 'domain: d\ncharge: all_or_nothing')]),
+    );
+    expect(sendRequest(world, text, extra).statuses[0]?.resetSeconds).toBe(3600);
   });
 
   test('is a rejected request in the traffic history, whose count is not recorded as allowed', () => {
