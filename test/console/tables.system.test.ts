@@ -74,11 +74,11 @@ describeWithChromium('the console', (chromiumPath) => {
     ]);
   });
 
-  test('shows only the count of a limit of 0', async () => {
+  test('shows no count and no meter for a limit of 0', async () => {
     const { page, send, openClient } = await start();
     await send('web', 'ip=192.0.2.1', 1);
     await openClient('ip=192.0.2.1');
-    expect((await readRows(page, 'Usage')).map(([, used]) => used)).toEqual(['1']);
+    expect((await readRows(page, 'Usage')).map(([, used]) => used)).toEqual(['Not counted']);
     expect(await page.locator('.meter').count()).toBe(0);
   });
 });
