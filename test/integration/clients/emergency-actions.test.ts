@@ -305,8 +305,9 @@ async function checkAction(
   await site.apply(undo, target);
   expect(await site.readSpending(), `${undo}: the spending`).toEqual(during);
   expect(await site.send(sample), `${undo}: the target`).toBe(isBanned ? 0 : 1);
-  // A request counts again. A slot has been released by now.
-  if (!sample.isConcurrent) expect(await site.readSpending(), undo).not.toEqual(during);
+  // A request counts again, except on a limit of 0. A slot has been released by now.
+  if (isBanned) expect(await site.readSpending(), undo).toEqual(during);
+  else if (!sample.isConcurrent) expect(await site.readSpending(), undo).not.toEqual(during);
 }
 
 /** Raises each of the target's limits, by the name that `weir top` and the refusal of a wrong name show. */
