@@ -167,7 +167,7 @@ function chargeAll(
 }
 
 /** A limit of 0 rejects everything but a refund. */
-function isBan({ limit, action }: Check): boolean {
+export function isBan({ limit, action }: Check): boolean {
   return limit.capacity === 0 && action !== 'refund';
 }
 

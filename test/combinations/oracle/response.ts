@@ -10,6 +10,7 @@ import {
 } from '../transcript.ts';
 import {
   type Choose,
+  isBan,
   isBlockingBan,
   isKnownOver,
   isViolated,
@@ -58,7 +59,8 @@ export function buildResponse(
   const reports = readings.map((reading) => buildReport(reading, timeContext));
   const deciding = listDecidingLimits(reports, settings, choose);
   const retryDelay = longest(deciding.map(({ delay }) => delay));
-  const isExtended = isAtomic || !isReferenceCompatible(plan, reports, settings);
+  const isExtended =
+    (isAtomic && !isPlainReport(call, readings)) || !isReferenceCompatible(plan, reports, settings);
   const reported = plan.matches.map((_, index) => {
     const report = chooseReported(
       reports.filter((item) => item.index === index),
@@ -97,6 +99,13 @@ export function buildResponse(
     body: rejection.body,
     slots: isRejected ? 0 : slots.length,
   };
+}
+
+/** Without a call mode or a ban, a call that only makes payments is not all-or-nothing. Envoy ignores its response. */
+function isPlainReport({ mode }: Call, readings: readonly Reading[]): boolean {
+  if (mode === 'CONSUME' || readings.some(isBan)) return false;
+  const charged = readings.filter(({ isCached }) => !isCached);
+  return charged.length > 0 && charged.every(({ action }) => action === 'payment');
 }
 
 /** Such responses keep the reset times of envoyproxy/ratelimit. */
