@@ -1,6 +1,6 @@
 /**
  * Proves which process wrote a handover. A seal is not enough for a message that changes counts and bills in Redis, because
- * whoever can read Redis has the receiver's key.
+ * any client that can read Redis has the receiver's key.
  *
  * A process's key is the digest of its public signing key. Only a Redis writer can therefore list a process whose signatures
  * its siblings accept, and a contact needs no further field, which 0.17.0 could not parse.
@@ -17,7 +17,7 @@ export class Identity {
   /** Seals the messages for this process. */
   readonly key = deriveKey(this.#publicKey);
 
-  /** The signature covers the receiver, so that nobody can pass the text to a second one. */
+  /** The signature covers the receiver, so that the text is invalid for any other receiver. */
   sign(text: string, receiverKey: Buffer): string {
     const signature = sign(null, bindText(text, receiverKey), this.#pair.privateKey);
     return `${this.#publicKey} ${signature.toString('base64url')} ${text}`;
