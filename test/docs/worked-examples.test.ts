@@ -9,10 +9,11 @@ import { startReplicaPair } from '../support/replica-pair.ts';
 
 const ALONE = { LOCAL_LIMITER_REPLICAS: '1' };
 
-/** Returns the cells of the table that names this test, without its heading. */
-function readRows(page: string): string[][] {
+/** Returns the cells of the first table after `section` that names this test, without its heading. */
+function readRows(page: string, section = ''): string[][] {
   const text = readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8');
-  const [, table = ''] = /worked-examples\.test\.ts -->\n(.*?)\n\n/s.exec(text) ?? [];
+  const [, table = ''] =
+    /worked-examples\.test\.ts -->\n(.*?)\n\n/s.exec(text.slice(text.indexOf(section))) ?? [];
   const rows = table.replaceAll('`', '').split('\n').slice(2);
   expect(rows).not.toEqual([]);
   return rows.map((row) => row.slice(2, -2).split(' | '));
@@ -43,7 +44,7 @@ const DAILY =
 test('three replicas allow the documented requests during a Redis outage', {
   tags: 'slow',
 }, async () => {
-  const rows = readRows('guides/high-availability.md');
+  const rows = readRows('reference/redis-outages.md', '## Local fallback');
   const [before = 0, first = 0, rest = 0, total] = rows.map(([, allowed]) => Number(allowed));
   const { a, b, redis, start } = await startReplicaPair(DAILY);
   const c = await start();
@@ -58,7 +59,7 @@ test('three replicas allow the documented requests during a Redis outage', {
 });
 
 test('LOCAL_LIMITER_REPLICAS=3 allows the documented share', { tags: 'slow' }, async () => {
-  const rows = readRows('reference/failure-handling.md');
+  const rows = readRows('reference/redis-outages.md', '## Dividing limits');
   const [before = 0, share = 0, total] = rows.map(([, allowed]) => Number(allowed));
   const { a, b, redis } = await startReplicaPair(DAILY, { LOCAL_LIMITER_REPLICAS: '3' });
   await expect.poll(a.metrics).toContain('weir_store_replicas 2\n');
