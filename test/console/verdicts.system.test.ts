@@ -34,6 +34,9 @@ descriptors:
   - { key: remote_address, rate_limit: { unit: day, requests_per_unit: 100 } }
   - { key: masked_remote_address, rate_limit: { unit: day, requests_per_unit: 100 } }
   - { key: pilot, shadow_mode: true, rate_limit: { name: pilots, unit: day, requests_per_unit: 1 } }
+  - key: api_key
+    descriptors:
+      - { key: route, value: export, rate_limit: { unit: day, requests_per_unit: 3 } }
   - key: two
     rate_limits:
       - { name: two-day, unit: day, requests_per_unit: 3 }
@@ -280,6 +283,17 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
     test('opens the form of an address that has the traffic', async () => {
       await send('shop', 'route=login,masked_remote_address=10.1.1.1/32', 6);
       expect(await searchAndOpen('*=10.1.1.1')).toMatch(/^Rejected: .*limit login/);
+    });
+
+    test("prefills the client's value for a block under every key, and warns about a shared one", async () => {
+      await openClient('shop', 'api_key=k1,route=export');
+      await click('Block');
+      await click('Block under every key', dialog());
+      const field = dialog().getByLabel('Value', { exact: true });
+      expect(await field.inputValue()).toBe('k1');
+      await field.fill('export');
+      await see('blocks every client that sends route=export', dialog());
+      await click('Cancel');
     });
 
     test('warns about a block by value that misses its client', async () => {

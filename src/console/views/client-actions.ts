@@ -1,6 +1,5 @@
 /** The buttons at the top of a client's page. What they preselect follows the API's verdict. */
 
-import { isAddressKey } from '../../core/envoy-addresses.ts';
 import { formatTarget, getLimitName } from '../../core/rules/limit-name.ts';
 import { parseWideNetwork } from '../../core/rules/networks.ts';
 import { findAnyKeyValue, formatDescriptor } from '../../core/rules/parse-descriptor.ts';
@@ -159,7 +158,7 @@ function renderPlanActions(
 }
 
 function renderBlockActions(client: Client): Content {
-  const { shown, usage, others, record, owner } = client;
+  const { usage, others, record, owner } = client;
   const [unblock] = listUnblocks(client);
   // If only a longer descriptor is blocked, the page offers both buttons.
   const isBlocked =
@@ -171,14 +170,14 @@ function renderBlockActions(client: Client): Content {
     unblock !== undefined && renderChangeButton('Unblock', () => unblock, 'primary'),
     !isBlocked &&
       hasLimits &&
-      renderChangeButton('Block', () => buildClientBlock(shown, owner), 'caution'),
+      renderChangeButton('Block', () => buildClientBlock(client), 'caution'),
   ].filter(Boolean);
 }
 
-function buildClientBlock(shown: DomainDescriptor, owner: Owner | null): Change {
-  const { domain, descriptor, entries } = owner?.target ?? shown;
-  const { value = '' } = entries.find(({ key }) => isAddressKey(key)) ?? entries.at(-1) ?? {};
-  const text = `This block covers ${descriptor}. Requests that have ${value} only under another key or in another descriptor may stay allowed.`;
+function buildClientBlock({ shown, usage, owner }: Client): Change {
+  const { domain, descriptor } = owner?.target ?? shown;
+  const value = usage?.clientValue ?? '';
+  const text = `This block covers ${descriptor}. Requests that have ${value || 'the client’s ID'} only under another key or in another descriptor may stay allowed.`;
   return {
     ...(owner === null ? buildTemporaryBlock(shown) : buildBlock(owner.target, true)),
     alternative: { text, change: buildValueBlock([domain], value) },

@@ -85,6 +85,8 @@ const MANY_ADDRESSES = Array.from(
   (_, index) => `${MASKED}=10.0.${index >> 8}.${index & 255}/32`,
 );
 
+const EXPORTS = under('key: api_key', `key: route, value: export, ${limit()}`);
+
 const VALUE_BLOCKS: Record<string, Case> = {
   'an address': { ...blockOnStarter('192.0.2.7', IPV4), bystander: `${MASKED}=192.0.2.8/32` },
   'the network that Envoy sends': blockOnStarter('2001:db8:1:2::/64', IPV6),
@@ -102,6 +104,19 @@ const VALUE_BLOCKS: Record<string, Case> = {
   'a trailing space': blockOnStarter('eve ', 'api_key=eve', "use 'eve'"),
   'a hash': { ...blockOnStarter(ID, 'api_key=eve', 'looks like a hash'), env: HASHED },
   'an ordinary value with traffic': blockValue([USER_RULE], 'eve', 'user=eve'),
+  'a value that a rule has for every client': {
+    ...blockValue([EXPORTS], 'export', 'api_key=k1,route=export'),
+    bystander: 'api_key=k2,route=export',
+    warning: 'blocks every client that sends route=export',
+  },
+  'a client of that rule': {
+    ...blockValue([EXPORTS], 'k1', 'api_key=k1,route=export'),
+    bystander: 'api_key=k2,route=export',
+  },
+  'a client with a rule of its own': {
+    ...blockValue([USER_RULE, `key: user, value: eve, ${limit()}`], 'eve', 'user=eve'),
+    bystander: 'user=ann',
+  },
   'an address beside a rule for its network': {
     ...blockValue([EXACT, DISTINCT], '198.51.100.7', TO_DISTINCT),
     earlier: [TO_EXACT, TO_DISTINCT],

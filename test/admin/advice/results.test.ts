@@ -65,6 +65,39 @@ test("the block of an address advises a block under every key, which covers a ro
   expect(await allowed('route=login,remote_address=192.0.2.1', 1)).toBe(0);
 });
 
+test('a block under every key is offered only the value that identifies the client', async () => {
+  const under = (parent: string, ...rules: string[]) =>
+    `${parent}, descriptors: [${rules.map((rule) => `{ ${rule} }`).join()}]`;
+  const limited = (rule: string) => `${rule}, rate_limit: { unit: day, requests_per_unit: 2 }`;
+  const limits = define(
+    under(
+      'key: api_key',
+      limited('key: route, value: export'),
+      limited('key: method, values: [PUT, POST]'),
+      limited('key: remote_address'),
+    ),
+    under('key: tenant', limited('key: user')),
+    under('key: tenant, value: vip', limited('key: path')),
+    under('key: model', limited('key: team')),
+    under('key: masked_remote_address, value: 0.0.0.0/0', limited('key: remote_address')),
+    limited('key: site, value: all'),
+  );
+  const { console } = await startOperator(`customer_key: team\n${limits}`);
+  for (const [descriptor, value] of Object.entries({
+    'api_key=k1,route=export': 'k1',
+    'api_key=k1,method=PUT': 'k1',
+    'api_key=k1,remote_address=192.0.2.1': '192.0.2.1',
+    'masked_remote_address=0.0.0.0/0,remote_address=192.0.2.1': '192.0.2.1',
+    'model=large,team=red': 'red',
+    'tenant=acme,user=ann': '',
+    'tenant=vip,path=/a': '',
+    'site=all': '',
+  })) {
+    const response = await console('GetCounters', { target: toTarget(descriptor) });
+    expect({ clientValue: '', ...response }, descriptor).toMatchObject({ clientValue: value });
+  }
+});
+
 test("the console's polls reuse the other replicas' rejections until the page lists them", async () => {
   const first = await startOperator(NESTED);
   const second = await startOperator(NESTED, { redisPort: first.redisPort });
