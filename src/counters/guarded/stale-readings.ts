@@ -27,5 +27,5 @@ export function findStaleFailure(group: ChargeGroup): StoreFailure | null {
   for (const charge of group.charges) if (isLeftToFallback(charge)) (stale ??= []).push(charge);
   if (stale === null) return null;
   const { policy, requestId } = group;
-  return { ...STALE_FAILURE, parts: [{ ...createInternalGroup(stale), policy, requestId }] };
+  return { ...STALE_FAILURE, parts: [createInternalGroup(stale, { policy, requestId })] };
 }

@@ -15,7 +15,7 @@ import {
   type CounterStore,
 } from '../../limiter/counter-store.ts';
 import { CounterStoreDecorator } from '../counter-store-decorator.ts';
-import { createInternalGroup, isDependent } from '../groups.ts';
+import { copyCharge, createInternalGroup, isDependent } from '../groups.ts';
 import { isPartOver, mergeParts } from './merge-parts.ts';
 import { PartGroup, partitionByShard } from './part-group.ts';
 import type { RollbackSender } from './rollback.ts';
@@ -109,8 +109,8 @@ export function chargeAfter(
     charge();
     return;
   }
-  const reads = charges.map((read) => ({ ...read, hits: 0, requiresQuota: false }));
-  const group = { ...createInternalGroup(reads), deadlineMs };
+  const reads = charges.map((each) => Object.assign(copyCharge(each, 0), { requiresQuota: false }));
+  const group = createInternalGroup(reads, { deadlineMs });
   const onComplete = (): void => {
     for (const [index, { before, after, resetMs, degraded }] of reads.entries())
       Object.assign(charges[index] as Charge, { before, after, appliedHits: 0, resetMs, degraded });

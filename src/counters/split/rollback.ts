@@ -61,11 +61,12 @@ export class Rollback<Part extends ChargeGroup> {
       if (hits === 0) outcome.resolve('not-applied');
       return outcome;
     });
-    return this.part.charges.map((charge, index) => ({
-      ...createInternalGroup([charge]),
-      policy: this.part.policy,
-      failure: { ...failure, outcome: this.#outcomes[index] as DeferredOutcome },
-    }));
+    return this.part.charges.map((charge, index) =>
+      createInternalGroup([charge], {
+        policy: this.part.policy,
+        failure: { ...failure, outcome: this.#outcomes[index] as DeferredOutcome },
+      }),
+    );
   }
 
   /** Resolves the outcomes from the completed groups of `createGroups`. */
@@ -89,7 +90,11 @@ export class Rollback<Part extends ChargeGroup> {
     const { requestId } = this.part;
     if (requestId !== '') {
       return [
-        { ...createBackgroundGroup(this.#refunds), policy: ChargePolicy.ROLLBACK, requestId },
+        createInternalGroup(this.#refunds, {
+          policy: ChargePolicy.ROLLBACK,
+          isBackground: true,
+          requestId,
+        }),
       ];
     }
     const margin = now - startedAt + CLOCK_ROUNDING_MS;
@@ -165,8 +170,10 @@ function createRefund(charge: Charge): Charge {
   const { window } = limit;
   const refund = createInternalCharge(charge, limit, Math.max(0, appliedHits));
   // A concurrency slot can be released until it expires.
-  const ttlMs = isConcurrencyWindow(window) ? window.lengthMs : resetMs;
-  return { ...refund, isRefund: true, resetMs: ttlMs, slot };
+  refund.resetMs = isConcurrencyWindow(window) ? window.lengthMs : resetMs;
+  refund.isRefund = true;
+  refund.slot = slot;
+  return refund;
 }
 
 /** Rewrites the readings as if no hits had been added. Refunds in the group stay applied. */

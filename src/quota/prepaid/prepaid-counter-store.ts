@@ -145,12 +145,12 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
   }
 
   #chargeChunk(prepaid: PrepaidKey, hits: number, { limit }: Charge, sentAt: MonotonicMs): void {
-    const charge: Charge = { ...createInternalCharge(prepaid.name, limit, hits), isBinding: true };
-    const group: ChargeGroup = {
-      ...createInternalGroup([charge]),
+    const charge = createInternalCharge(prepaid.name, limit, hits);
+    charge.isBinding = true;
+    const group = createInternalGroup([charge], {
       policy: ChargePolicy.ALL_OR_NOTHING,
       deadlineMs: sentAt + CHUNK_TIMEOUT_MS,
-    };
+    });
     prepaid.isChunkInFlight = true;
     this.#send(group, () => {
       prepaid.isChunkInFlight = false;
@@ -198,10 +198,8 @@ export class PrepaidCounterStore extends CounterStoreDecorator {
     const { hits, until } = prepaid.takeUnspent(this.#options.monotonic());
     this.counts.lostHits += prepaid.takeLost();
     if (hits === 0) return;
-    const refund: Charge = {
-      ...createInternalCharge(prepaid.name, prepaid.limit, hits),
-      isRefund: true,
-    };
+    const refund = createInternalCharge(prepaid.name, prepaid.limit, hits);
+    refund.isRefund = true;
     const group = createBackgroundGroup([refund], until);
     this.#send(group, () => {
       if (group.failure === null) this.counts.refundedHits += hits;

@@ -13,10 +13,10 @@ import { clamp } from '../../core/clamp.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { addHits } from '../../counters/count.ts';
-import { changeCount, createInternalGroup } from '../../counters/groups.ts';
+import { changeCount, copyCharge, createInternalGroup } from '../../counters/groups.ts';
 import { degrade, type LocalFallback } from '../../counters/guarded/degrade.ts';
 import { PartGroup } from '../../counters/split/part-group.ts';
-import { type Charge, type ChargeGroup, ChargePolicy } from '../../limiter/counter-store.ts';
+import { type Charge, ChargePolicy } from '../../limiter/counter-store.ts';
 import type { HeldResource } from '../ledger/holder.ts';
 import type { Share } from './reading.ts';
 
@@ -74,18 +74,13 @@ function decideLocally(
   const allowances = undecided.map(({ charge, held }) =>
     computeAllowance(charge, held.share, now, local.replicas),
   );
-  const localCharges = undecided.map(({ charge }, index) => ({
-    ...charge,
-    hits: isRejected && !charge.isRefund ? 0 : charge.hits,
-    limit: { ...charge.limit, capacity: allowances[index] as number },
-  }));
+  const localCharges = undecided.map(({ charge }, index) => {
+    const copy = copyCharge(charge, isRejected && !charge.isRefund ? 0 : charge.hits);
+    copy.limit = { ...charge.limit, capacity: allowances[index] as number };
+    return copy;
+  });
   const policy = isAllOrNothing ? ChargePolicy.ALL_OR_NOTHING : ChargePolicy.ALL;
-  const localGroup: ChargeGroup = {
-    ...createInternalGroup(localCharges),
-    policy,
-    requestId,
-    isRepeat: false,
-  };
+  const localGroup = createInternalGroup(localCharges, { policy, requestId });
   local.store.charge([localGroup], { onComplete: () => {} });
   const isRepeat = localGroup.isRepeat === true;
   for (const [index, { charge }] of undecided.entries()) {
