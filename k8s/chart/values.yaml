@@ -76,6 +76,7 @@ service:
   annotations: {}
 
 # If you enable autoscaling, request a whole core. cpuPercent is relative to the request, and 60% of 250m is only 15% of a core.
+# Autoscaling requires Redis, unless you set settings.BACKEND_TYPE to memory.
 autoscaling:
   enabled: false
   minReplicas: 2

@@ -68,7 +68,7 @@ test.each([
 test.each([
   [{}, 'a single replica counts in its own memory'],
   [{ replicas: 3 }, 'up to 3 times'],
-  [{ autoscaling: { enabled: true } }, 'up to 6 times'],
+  [{ autoscaling: { enabled: true }, settings: { BACKEND_TYPE: 'memory' } }, 'up to 6 times'],
 ])('with %j and no Redis, the notes say "%s"', async (values, text) => {
   expect(await renderChartNotes(values)).toContain(text);
 });

@@ -80,6 +80,22 @@ describe('the chart', () => {
     rmSync(folder, { recursive: true });
   });
 
+  test('autoscales only with a Redis, or if memory is chosen', async () => {
+    const autoscaling = { enabled: true };
+    await expect(renderChart({ autoscaling })).rejects.toThrow(
+      /autoscaling\.enabled requires Redis.*settings\.BACKEND_TYPE=memory/,
+    );
+    for (const values of [
+      { redis: { existingSecret: 'redis' } },
+      { extraEnvFrom: [{ secretRef: { name: 'redis' } }] },
+      { settings: { BACKEND_TYPE: 'memory' } },
+      { extraEnv: [{ name: 'BACKEND_TYPE', value: 'memory' }] },
+    ]) {
+      const kinds = (await renderChart({ autoscaling, ...values })).map(({ kind }) => kind);
+      expect(kinds).toContain('HorizontalPodAutoscaler');
+    }
+  });
+
   test('renders valid manifests and settings with every feature enabled', async () => {
     const manifests = await renderChart({
       image: { registry: 'registry.example', digest: `sha256:${'a'.repeat(64)}` },
@@ -247,9 +263,10 @@ describe('the kustomize base', () => {
   test('runs the same pod as the chart', async () => {
     const manifests = await renderKustomization(join(KUSTOMIZE, 'base'));
     await validate(manifests);
+    const settings = { REDIS_SOCKET_TYPE: 'tcp' };
     const [own, charts] = [
       getPodSpec(findManifest(manifests, 'Deployment', 'weir')),
-      getPodSpec(findManifest(await renderChart(), 'Deployment', 'w-weir')),
+      getPodSpec(findManifest(await renderChart({ settings }), 'Deployment', 'w-weir')),
     ];
     const byName = (pod: Manifest): Manifest => ({
       ...pod,
@@ -263,6 +280,16 @@ describe('the kustomize base', () => {
       topologySpreadConstraints: [],
     });
     expect(byName(own)).toEqual(byName(charts));
+  });
+
+  test('starts only with a Redis, or if memory is chosen', async () => {
+    const manifests = await renderKustomization(join(KUSTOMIZE, 'base'));
+    const start = (env: Record<string, string>): string =>
+      parseWorkloadSettings(findManifest(manifests, 'Deployment', 'weir'), env).settings.counters
+        .backend;
+    expect(() => start({})).toThrow(/^REDIS_URL must be set.*BACKEND_TYPE=memory/);
+    expect(start({ REDIS_URL: 'redis:6379' })).toBe('redis');
+    expect(start({ BACKEND_TYPE: 'memory' })).toBe('memory');
   });
 
   test('accepts all components together', async () => {

@@ -45,6 +45,11 @@ const INTENDED: readonly { fields: string[]; applies: (context: Context) => bool
     applies: ({ components, hasRedis }) => components.includes('voters') && !hasRedis,
   },
   {
+    // The base has two replicas, so it requires Redis. Without Redis, the chart has one replica.
+    fields: ['REDIS_SOCKET_TYPE'],
+    applies: ({ role, hasRedis }) => role === 'server' && !hasRedis,
+  },
+  {
     // No Service leads to a voter's gRPC port, and TLS without client certificates keeps no caller out.
     fields: ['GRPC_SERVER_TLS_CERT', 'GRPC_SERVER_TLS_KEY', 'GRPC_SERVER_USE_TLS', '/etc/weir/tls'],
     applies: ({ role, components, hasMtls }) =>

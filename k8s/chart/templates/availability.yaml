@@ -15,6 +15,7 @@ spec:
       app.kubernetes.io/component: server
 {{- end }}
 {{- if .Values.autoscaling.enabled }}
+{{- include "weir.checkAutoscaling" . }}
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
