@@ -18,7 +18,7 @@ export const USAGE_NOTES = {
   unrecorded_hits:
     'some requests were not recorded, because keep_periods was added during the period, an override forced the mode, or the store failed',
   inferred_payments:
-    'costs beyond the limit were inferred to be finished work, and count as allowed. Set costs in the limits file',
+    'some rejected costs were inferred to be finished work. They count as allowed until the limit was used up, and as rejected after that. Set costs in the limits file',
   estimated_costs:
     'the caller declared some costs to be estimates (weir_cost=estimated), as when a client leaves an LLM stream',
   refunded_rejections:

@@ -1,7 +1,7 @@
 /** What limits with `keep_periods` record. See docs/guides/usage.md. */
 import type { Call, Descriptor } from '../inputs.ts';
 import type { UsageJson } from '../replica.ts';
-import type { Outcome } from './decide.ts';
+import type { Outcome, Reading } from './decide.ts';
 import type { Limit } from './limits.ts';
 import { findCalendarWindow, findEpochWindow } from './windows.ts';
 
@@ -15,6 +15,13 @@ export function formatUsage(
   rejected: number,
 ): string {
   return `${descriptor} from ${new Date(start).toISOString()}: ${allowed} allowed, ${rejected} rejected`;
+}
+
+/** Finished work is billed beyond the limit. If Weir only inferred that, the limit must have had quota left. */
+function isBilledPayment(reading: Reading): boolean {
+  const { limit, declared, isNamedCost, isPaidAfterwards, isCached, countBefore } = reading;
+  if (!isPaidAfterwards || limit.isCustomerBlocked || !isNamedCost) return false;
+  return declared !== null || (!isCached && countBefore < limit.capacity);
 }
 
 export class UsageModel {
@@ -36,7 +43,8 @@ export class UsageModel {
 
   record(call: Call, { readings, isRejected }: Outcome): void {
     const isEndOfStream = call.descriptors.some(({ slot }) => slot !== undefined);
-    for (const { limit, index, declared, isNamedCost, isPaidAfterwards } of readings) {
+    for (const reading of readings) {
+      const { limit, index, declared } = reading;
       const { hits: own, isRefund, slot } = call.descriptors[index] as Descriptor;
       if (limit.usageName === null || slot !== undefined) continue;
       const hits = call.mode === 'CHECK' ? 0 : (own ?? call.hits ?? 1);
@@ -49,9 +57,8 @@ export class UsageModel {
         uncredited: 0,
       };
       this.#periods.set(id, totals);
-      const isPayment = isPaidAfterwards && !limit.isCustomerBlocked && isNamedCost;
       if (isRefund) totals.refunded += hits;
-      else if (!isRejected || (isEndOfStream && declared === null) || isPayment)
+      else if (!isRejected || (isEndOfStream && declared === null) || isBilledPayment(reading))
         totals.allowed += hits;
       else if (hits > 0) totals.rejected += hits;
       else if (declared !== 'reported' && !isEndOfStream) totals.rejected += 1;

@@ -60,6 +60,22 @@ test('bills finished work in full, and a rejected request never', async () => {
     .toEqual({ used: 100, allowed: 100, rejected: 25_000 });
 });
 
+test.for([{}, { LOCAL_CACHE_SIZE_IN_BYTES: '100000' }])(
+  "another customer's free call puts no retry on a bill, with %j",
+  async (env) => {
+    const file = formatFile('charge: all_or_nothing', `key: customer, ${monthly(20)}`);
+    const { send, allowed, usage } = await start(file, env);
+    await send('customer=other@0');
+    expect(await allowed('customer=acme@5', 20)).toBe(4);
+    await expect.poll(usage('customer', 'acme')).toMatchObject({ allowed: 20, rejected: 80 });
+
+    // The gateway refunds two of the rejected requests, and a later request shows that the refunds are recorded.
+    await allowed('customer=acme@-5', 2);
+    await send('customer=acme@5');
+    await expect.poll(usage('customer', 'acme')).toMatchObject({ allowed: 20, rejected: 85 });
+  },
+);
+
 test('ignores the marker of an earlier recipe once the rule declares its costs', {
   tags: 'slow',
 }, async () => {

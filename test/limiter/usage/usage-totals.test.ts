@@ -30,6 +30,8 @@ describe('totals', () => {
       ${REPORTED}@11 rejected, ${REPORTED}@0 rejected, user=a@0 rejected, usage allowed=11 rejected=1`,
     'note an inferred payment only beyond the limit':
       'user=a@0, user=a@8, b: user=a@7 rejected, usage allowed=15 inferred=7',
+    'bill no inferred payment once the limit is used up': `user=a@0, user=a@10, user=a@2 rejected,
+      b: user=a@3 rejected, usage allowed=10 rejected=5 inferred=5 charged=5`,
     'note estimated costs and refunds':
       'user=a,weir_cost=estimated@8, user=a,weir_cost=estimated@-3, usage allowed=8 refunded=3 estimated=11',
     'note no estimate that is rejected':
