@@ -21,3 +21,13 @@ export function listAccessChanges(beforeText: string, afterText: string): Access
   ];
   return changes.filter((change) => change !== false);
 }
+
+/** Orders an import's changes by their harm: 0 for a removal, 1 for a change of access, 2 for another change, 3 for an addition. */
+export function rankChange(
+  { before, after }: { readonly before: string; readonly after: string },
+  accessChanges = listAccessChanges(before, after),
+): number {
+  if (after === '') return 0;
+  if (accessChanges.length > 0) return 1;
+  return before === '' ? 3 : 2;
+}

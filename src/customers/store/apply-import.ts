@@ -1,7 +1,7 @@
 /** Computes the customer records that result from an import, and detects conflicts with concurrent writes. */
 import { OperationError } from '../../core/operation-error.ts';
 import { truncate } from '../../core/visible-text.ts';
-import { listAccessChanges } from '../records/access-changes.ts';
+import { listAccessChanges, rankChange } from '../records/access-changes.ts';
 import type { AccessCounts } from '../records/removals.ts';
 import { findKeepReason, WHOLE_DOMAIN } from '../records/replace-scope.ts';
 import { includesWrite, type WriteId } from '../replication/version-vector.ts';
@@ -16,16 +16,20 @@ import { UndoCollector } from './undo-log.ts';
 
 const DESCRIPTOR_SHOWN_MAX = 200;
 const SAMPLE_MAX = 100;
+/** Each cut takes several Redis reads to check. */
+const CUTS_LISTED_MAX = 500;
 
 /** Returns the records after an import. Rejects if the import would undo a write that was made after it began. */
 export async function applyImport(
   { records: current, vector, lost }: Copy,
   { domain, base, rows, fields }: StagedImport,
-  { isReplace, scope = WHOLE_DOMAIN, review, reduceUnlisted, toVisible = String }: ImportOptions,
+  options: ImportOptions,
   writeId: WriteId,
 ): Promise<{ records: RecordSet; counts: ChangeCounts }> {
+  const { isReplace, scope = WHOLE_DOMAIN, review, reduceUnlisted, toVisible = String } = options;
   const counts = { added: 0, changed: 0, unchanged: 0, removed: 0 };
-  const [removals, losses, others]: [RecordChange[], RecordChange[], RecordChange[]] = [[], [], []];
+  const samples: RecordChange[][] = [[], [], [], []];
+  const cuts = { total: 0, listed: [] as RecordChange[] };
   const accessChanges: AccessCounts = {};
   const undo = new UndoCollector();
   const kept = { otherKeys: 0, blocked: 0 };
@@ -55,8 +59,10 @@ export async function applyImport(
   const addToSample = (change: RecordChange): void => {
     const kinds = listAccessChanges(change.before, change.after);
     for (const kind of kinds) accessChanges[kind] = (accessChanges[kind] ?? 0) + 1;
-    const sample = change.after === '' ? removals : kinds.length > 0 ? losses : others;
+    const sample = samples[rankChange(change, kinds)] as RecordChange[];
     if (sample.length < SAMPLE_MAX) sample.push(change);
+    if (change.before !== '' && options.isCut?.(change) && ++cuts.total <= CUTS_LISTED_MAX)
+      cuts.listed.push(change);
   };
   const resolve = (record: StoredRecord | undefined, row: StoredRecord | undefined) => {
     const { name } = (record ?? row) as StoredRecord;
@@ -80,8 +86,7 @@ export async function applyImport(
     return text === '' ? undefined : { name, text, writeId };
   };
   const records = await current.combine(rows, resolve, (_, { count }) => count === 0 && !isReplace);
-  const sample = [...removals, ...losses, ...others];
-  review?.({ counts, covered, kept, reduced, accessChanges, sample, undo });
+  review?.({ counts, covered, kept, reduced, accessChanges, sample: samples.flat(), cuts, undo });
   return { records, counts };
 }
 

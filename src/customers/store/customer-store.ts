@@ -108,8 +108,10 @@ export interface ImportOutcome {
   /** The unlisted records of which `reduceUnlisted` has left something, and those of them that have lost a value. */
   readonly reduced: { readonly all: number; readonly changed: number };
   readonly accessChanges: AccessCounts;
-  /** Up to 100 each of the removals, the other changes that `accessChanges` counts, and the rest. */
+  /** Up to 100 changes of each rank (`rankChange`). */
   readonly sample: readonly RecordChange[];
+  /** The changes of existing records that `ImportOptions.isCut` selects. A large import lists only the first of them. */
+  readonly cuts: { readonly total: number; readonly listed: readonly RecordChange[] };
   readonly undo: UndoData;
 }
 
@@ -122,6 +124,8 @@ export interface ImportOptions {
   readonly scope?: ReplaceScope;
   /** Returns what remains of an unlisted record in the scope. `fields` are those that any row sets. The default is ''. */
   readonly reduceUnlisted?: (descriptor: string, text: string, fields: readonly string[]) => string;
+  /** Selects the changes for `ImportOutcome.cuts`. */
+  readonly isCut?: (change: RecordChange) => boolean;
   /** Returns a record as operators see it. A write that changes nothing visible is not reported as a change. */
   readonly toVisible?: (text: string) => string;
   /** True if the caller has access to only some domains. */
