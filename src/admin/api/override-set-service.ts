@@ -12,7 +12,7 @@ import {
 } from '../../core/operation-error.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { checkOverride, findReplaced } from '../../customers/overrides/apply-change.ts';
-import { type Override } from '../../customers/overrides/override-set.ts';
+import { findOverrideBlockedValue, type Override } from '../../customers/overrides/override-set.ts';
 import {
   type SetOverrideRequest,
   type SetOverrideResponse,
@@ -26,6 +26,7 @@ import {
   selectForDomain,
   TRAFFIC_DOMAINS_MAX,
 } from '../access/override-scope.ts';
+import { checkSingleAddress } from '../advice/address-forms.ts';
 import { warnAboutBlock } from '../advice/block-warnings.ts';
 import { warnAboutExemptOverride } from '../advice/exemption-warnings.ts';
 import { checkEffect, NO_PROBLEM } from '../advice/match-warnings.ts';
@@ -67,6 +68,7 @@ async function setOverride(
     const rules = set?.domains.get(name);
     const what = keepBlock(replaceable, rules, parseEffect(override, rules));
     const added = { domain: name, what, ...terms };
+    checkSingleAddress(findOverrideBlockedValue(added) ?? '');
     await requireLimit(domains === null ? context : null, rules, added.what);
     checkOverride(added, { ruleSet: rules === undefined ? null : set, now });
     return added;

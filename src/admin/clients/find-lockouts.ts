@@ -76,17 +76,21 @@ function toLockoutMessage(
     rule,
     displayName,
     lockoutRemainingMs = 0,
+    resetMs,
     after: used,
     capacity,
     isShadowMode: isShadow,
   }: CounterReading,
 ): Lockout {
-  const until = timestampFromMs(wallNow() + Math.ceil(lockoutRemainingMs));
+  const now = wallNow();
+  const until = timestampFromMs(now + Math.ceil(lockoutRemainingMs));
+  const waitMs = Math.max(lockoutRemainingMs, capacity > 0 && used >= capacity ? resetMs : 0);
   return create(LockoutSchema, {
     descriptor: formatDescriptor(entries),
     rule,
     displayName,
     until,
+    retryAt: timestampFromMs(now + Math.ceil(waitMs)),
     used,
     capacity,
     isShadow,

@@ -9,11 +9,7 @@ export async function warnAboutValue(domain: string, value: string): Promise<str
   // Base64 has `=` only at its end.
   if (/=[^=]/.test(value))
     return [`only a value that is exactly '${value}' matches: enter the value without its key`];
-  if (parseNetwork(value) === null)
-    return /^(?:[\d.]+|[\da-f]*:[\da-f:]*)\/\d+$/i.test(value)
-      ? [`'${value}' is not a valid network, so the block covers no address`]
-      : [];
-  if (domain === '*' || value.includes('/')) return [];
+  if (parseNetwork(value) === null || domain === '*' || value.includes('/')) return [];
   const found = await ruleApi.findDescriptors({ domain, search: value }).catch(() => null);
   const masked = found?.descriptors
     .filter(({ counters }) => counters.some(({ used = 0 }) => used > 0))

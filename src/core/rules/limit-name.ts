@@ -42,6 +42,11 @@ export function getLimitName(limit: {
   return limit.displayName || limit.name || shortenNames(limit.target?.rule ?? '');
 }
 
+/** Formats as `burst (3/hour)`. The name of an unnamed limit may already end with its value. */
+export function formatNameAndValue(name: string, value: string): string {
+  return name.endsWith(` (${value})`) ? name : `${name} (${value})`;
+}
+
 /** Whether a counter in live traffic is that of an unlimited or exempt rule. An unlimited plan is counted, and has a capacity. */
 export function isUncounted(counter: {
   readonly allows: string;

@@ -112,10 +112,18 @@ export function changeRecord(
   return result;
 }
 
-function validateTopUp({ until }: CustomerChange, { receiptIds, isConsole }: ChangeContext): void {
+function validateTopUp(
+  { until, limits = [] }: CustomerChange,
+  { receiptIds, isConsole }: ChangeContext,
+): void {
+  const invalid = limits.find(({ amount }) => /^\+(?!\d)/.test(amount));
+  if (invalid !== undefined)
+    throw createInvalidError(
+      `invalid top-up '${invalid.amount.slice(1)}': expected a whole number to add, such as 5000`,
+    );
   if (!until)
     throw createInvalidError(
-      `a top-up needs an end: ${isConsole ? 'fill in Until' : 'add --until period-end'} (in a file, use the column dated_values), or give the new total without a plus sign`,
+      `a top-up needs an end: ${isConsole ? 'choose Top up' : 'add --until period-end'} (in a file, use the column dated_values), or give the new total without a plus sign`,
     );
   if (receiptIds === undefined)
     throw createInvalidError(

@@ -116,6 +116,7 @@ test('every method confines a restricted token to its domains', { tags: 'slow' }
     role: 'read',
     isRestricted: true,
     domains: ['gone', 'shop'],
+    inactiveDomains: ['gone'],
   });
   expect(await call('GetCaller', {}, ROOT)).toMatchObject({
     isRestricted: false,

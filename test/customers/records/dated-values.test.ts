@@ -420,6 +420,7 @@ describeWithMovedClock('dated values', (faketime) => {
       [`--plan gold --until ${END}`]: 'expected one of',
       '--limit tokens=+5 --from 9999-12-31 --until period-end': 'give an earlier time',
       '--limit tokens=+5': 'add --until period-end',
+      '--limit tokens=+-5 --until period-end': "invalid top-up '-5'",
       '--limit tokens=+x --until period-end': 'expected a whole number',
       '--limit bucket=+5 --until period-end': 'needs a fixed-window limit',
       [`--billing-day 3 --until ${END}`]: 'separately',
