@@ -144,7 +144,7 @@ function countPerKey(
  * Whether the check causes the rejection. In `quota_mode`, the request is allowed while any of its quota groups (the
  * limits of one backend) has quota left. SHADOW_MODE is ignored here.
  */
-function isRejecting(
+export function isRejecting(
   check: Check,
   decision: Decision,
   { isGlobalQuotaMode }: GlobalModes,

@@ -71,7 +71,7 @@ export const METHOD_POLICIES: Readonly<Record<MethodName, MethodPolicy>> = {
   liftLockouts: CHANGE,
   listRules: READ,
   findDescriptors: READ,
-  listRejections: READ,
+  listRejections: READ_OWN_DOMAINS,
   tailRequests: READ_OWN_DOMAINS,
   getTrafficHistory: READ,
   // Like `getStatus`, it shows the total request rates to every caller.

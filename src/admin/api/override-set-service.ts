@@ -34,6 +34,7 @@ import { describeImpact } from '../advice/override-impact.ts';
 import { describeSharedLimits } from '../advice/shared-limit-notes.ts';
 import { settleOverride, storeOverrides } from '../changes/set-override.ts';
 import type { WriteContext } from '../changes/write-context.ts';
+import { checkOthers } from '../clients/other-descriptors.ts';
 import { keepBlock, parseEffect, requireLimit } from '../clients/override-targets.ts';
 import type { RegistryListing } from '../live/replica-registry.ts';
 import { describeReplicaCoverage } from '../problems/replicas.ts';
@@ -44,7 +45,7 @@ export function createOverrideSetService(context: WriteContext): Methods<'setOve
 
 async function setOverride(
   context: WriteContext,
-  { override, lasts, validateOnly }: SetOverrideRequest,
+  { override, lasts, validateOnly, others }: SetOverrideRequest,
   call: HandlerContext,
 ): Promise<SetOverrideResponse> {
   if (override?.target === undefined) throw createInvalidError('override.target: is required');
@@ -55,6 +56,7 @@ async function setOverride(
   }
   if (lasts === undefined)
     throw createInvalidError('lasts: is required; give a duration of at most 24 hours');
+  checkOthers(others);
   const { domain } = override.target;
   const [set, now] = [context.ruleSource.current, context.wallNow()];
   const lengthMs = Math.round(durationMs(lasts));
@@ -95,6 +97,7 @@ async function setOverride(
       after,
       isDryRun: validateOnly,
       search: index < TRAFFIC_DOMAINS_MAX ? 'full' : 'own',
+      others,
     });
     const impact = describeImpact(
       context,

@@ -22,6 +22,8 @@ interface SetChange {
   readonly isDryRun: boolean;
   /** `own` leaves out the client's longer descriptors. */
   readonly search: 'own' | 'full';
+  /** The descriptors of one of the client's requests, if the caller knows them. */
+  readonly others: readonly string[];
 }
 
 /** Stores the overrides in one write, and returns the warnings about the history. */
@@ -52,7 +54,7 @@ export async function storeOverrides(
 export async function settleOverride(
   context: WriteContext,
   { domain, what: effect, by, reason }: Override,
-  { before, after, isDryRun, search }: SetChange,
+  { before, after, isDryRun, search, others }: SetChange,
 ): Promise<Settled | null> {
   if (effect.kind === 'force' || findBlockedValue(effect) !== null) return null;
   const { descriptor: entries = [] } = effect;
@@ -63,7 +65,8 @@ export async function settleOverride(
     by,
     reason,
   };
-  if (!isBlock(effect)) return await applyRaise(context, { domain, entries, search }, change);
+  if (!isBlock(effect))
+    return await applyRaise(context, { domain, entries, search, others }, change);
   // Scripts set thousands of blocks, and a block's result is known.
   const client = { domain, entries, search: search === 'full' ? 'own' : 'none' } as const;
   const answer = await askNextRequests(context, client, [change.before]);

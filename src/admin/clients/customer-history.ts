@@ -3,7 +3,12 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { isOwnScope } from '../../core/domain-scope.ts';
-import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
+import { coversValue } from '../../core/envoy-addresses.ts';
+import {
+  findAnyKeyValue,
+  formatDescriptor,
+  parseDescriptor,
+} from '../../core/rules/parse-descriptor.ts';
 import type { RuleSet } from '../../core/rules/rule-set.ts';
 import { compareBlocks, findCustomerEntry } from '../../customers/records/customer-record.ts';
 import type {
@@ -95,9 +100,16 @@ export async function readCustomerHistory(
   return { entries: found, nextPageToken };
 }
 
-/** Whether `changed` is the subject's descriptor, or a longer descriptor of that customer. */
+/** Whether `changed` is the subject's descriptor, a longer descriptor of that customer, or a `*=VALUE` that covers it. */
 function concerns(changed: string, { descriptor, customerKey = '' }: Subject): boolean {
   if (changed === descriptor) return true;
+  const blocked = changed.startsWith('*=')
+    ? findAnyKeyValue(parseDescriptor(changed)?.entries)
+    : null;
+  if (blocked !== null) {
+    const entries = parseDescriptor(descriptor)?.entries ?? [];
+    return entries.some(({ value }) => coversValue(blocked, value));
+  }
   if (!changed.includes(descriptor)) return false;
   const entry = findCustomerEntry(parseDescriptor(changed)?.entries ?? [], customerKey);
   return entry !== null && formatDescriptor([entry]) === descriptor;

@@ -291,6 +291,7 @@ const inOffice = (command: string): Case => ({
   bystander: NEIGHBOR,
 });
 
+const CHANGES_OTHERS = 'changes the limit of all values that share this counter';
 const SHARED_COUNTERS: Record<string, Case> = {
   'a block of an address': { ...inOffice(block(OFFICE)), warning: COVERS_OTHERS },
   'a block without Redis': {
@@ -323,15 +324,18 @@ const SHARED_COUNTERS: Record<string, Case> = {
     command: block("'file=/a/*'"),
     request: 'file=/a/y',
   },
-  'a raise': { limits: OFFICES, command: scale(OFFICE, 2), request: NEIGHBOR },
+  'a raise': {
+    limits: OFFICES,
+    command: scale(OFFICE, 2),
+    request: NEIGHBOR,
+    warning: CHANGES_OTHERS,
+    exception: 'the neighbor gets the raise, as the warning says, and is not rejected',
+  },
   'a limit of 0 by name': {
     ...inOffice(`weir override set shop ${OFFICE} --limit offices=0`),
-    exception: 'it is no block, and changes a limit that is shared anyway',
+    warning: CHANGES_OTHERS,
   },
-  'an emptied limit': {
-    ...inOffice(scale(OFFICE, 0)),
-    exception: 'it changes a limit that is shared anyway',
-  },
+  'an emptied limit': { ...inOffice(scale(OFFICE, 0)), warning: CHANGES_OTHERS },
 };
 
 const ROUTE = `${ROUTES.daily}=${ROUTES.daily},rule-0-match-0`;
