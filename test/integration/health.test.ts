@@ -66,7 +66,7 @@ test.each<[string, ServiceOptions, string[]]>([
   expect(await readHealth(await start(options))).toEqual(expected);
 });
 
-test('becomes ready with its first rules and unready when the last file is removed', async () => {
+test('becomes ready with its first rules and stays ready when the last file is removed', async () => {
   const service = await start({ files: { a: BAD } });
   expect(await readHealth(service)).toEqual(WITHOUT_RULES);
   service.write('a', GOOD);
@@ -75,9 +75,11 @@ test('becomes ready with its first rules and unready when the last file is remov
   service.write('a', BAD);
   await expect.poll(() => service.metric('weir_limits_problems')).toBeGreaterThan(0);
   expect(await readHealth(service)).toEqual(HEALTHY);
+  service.write('a', GOOD);
+  await expect.poll(() => service.metric('weir_limits_problems')).toBe(0);
   service.write('a', null);
-  await expect.poll(() => service.get('http', '/ready')).toBe(NO_LIMITS);
-  expect(await readHealth(service)).toEqual(WITHOUT_FILES);
+  await expect.poll(() => service.metric('weir_limits_problems')).toBeGreaterThan(0);
+  expect(await readHealth(service)).toEqual(HEALTHY);
 });
 
 test('stays healthy without Redis unless configured otherwise', async () => {

@@ -253,7 +253,7 @@ class Game {
 
   #predict(files: Files | null): void {
     const before = this.#expected;
-    if (files === null) {
+    if (files === null || (files.size === 0 && before.active.size > 0)) {
       this.#expected = { ...before, hasErrors: true, failures: before.failures + 1 };
       return;
     }

@@ -40,6 +40,17 @@ describe('the first load', () => {
     expect(registry.current?.domains.size).toBe(0);
   });
 
+  test('keeps the rules if the directory is emptied, until a limits file appears', async () => {
+    const { registry, reload } = await start({ a: withLimit('x', 1) });
+    for (const edits of [{ a: null }, { '.gitkeep': '', 'README.md': '# Limits' }]) {
+      const { errors, kept } = await reload(edits);
+      expect([errors, kept]).toEqual([[expect.stringContaining('no limits files found')], ['x']]);
+      expect(findLimit(registry.current, 'x', 'k', 'v')).toBe(1);
+    }
+    expect((await reload({ a: 'domain: x\ndescriptors: []\n' })).errors).toEqual([]);
+    expect([registry.problem, registry.current?.domains.get('x')?.ruleCount]).toEqual([null, 0]);
+  });
+
   test('activates nothing if all files are invalid', async () => {
     const { registry, first, events } = await start({ a: INVALID });
     expect(events).toEqual(['rejected']);
