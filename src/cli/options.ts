@@ -41,7 +41,7 @@ export const CHANGE_EXIT_CODES = {
 
 export const MAX_REMOVALS = {
   value: 'n',
-  help: 'fail if the import would remove more customers than this number or percentage, such as 100 or 5% (default without a terminal: 10%, but at least 10)',
+  help: 'fail if the import would remove the record or the plan of more customers than this number or percentage, such as 100 or 5% (default without a terminal: 10%, but at least 10)',
 } as const;
 
 export const IMPORT_EXIT_CODES = {

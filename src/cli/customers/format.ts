@@ -31,6 +31,11 @@ export function formatRemoved({ counts, sample }: CommitImportResponse): string[
   return more > 0 ? [...lines, `  and ${formatInteger(more)} more removed`] : lines;
 }
 
+/** Names the customers of the response's sample who keep a record, but lose their plan. */
+export function formatLostPlans({ sample }: CommitImportResponse): string[] {
+  return sample.filter(({ before, after }) => before?.plan && after?.plan === '').map(formatChange);
+}
+
 /** The lines below an import's counts. Only a dry run shows examples of changes other than removals. */
 export function formatImportDetails(
   domain: string,

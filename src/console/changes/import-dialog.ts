@@ -213,7 +213,7 @@ function renderStage(stage: Stage): Content {
           stage.notices?.map((notice) => renderNote('neutral', notice)),
         ]
       : renderNote('neutral', 'Nothing changes until you confirm the preview.');
-  const { counts, sample, kept, keptBlocked, covered } = stage.preview;
+  const { counts, sample, kept, keptBlocked } = stage.preview;
   const removed = counts?.removed ?? 0;
   const warnings = [
     ...describeAccessChanges(stage.preview.accessChanges).map((text) => `The import ${text}.`),
@@ -257,11 +257,11 @@ function renderStage(stage: Stage): Content {
       ],
     }),
     // The browser does not submit the form until a required checkbox is checked.
-    needsConfirmation(removed, covered) &&
+    needsConfirmation(stage.preview) &&
       el(
         'label.checkbox',
         el('input', { type: 'checkbox', required: true }),
-        `Remove ${describeRemovals(removed, covered)}`,
+        `Remove ${describeRemovals(stage.preview)}`,
       ),
     stage.kind === 'committing' && renderNote('neutral', 'Importing…'),
   ];

@@ -25,9 +25,8 @@ export function describeAccessChanges(counts: AccessCounts = {}): string[] {
   });
 }
 
-/** `covered` is the number of existing records that the import lists or removes. */
-export function needsConfirmation(removed: number, covered: number): boolean {
-  return exceedsPercent(removed, covered, UNCONFIRMED_PERCENT_MAX);
+export function needsConfirmation(outcome: RemovalCounts): boolean {
+  return exceedsPercent(countRemovals(outcome), outcome.covered, UNCONFIRMED_PERCENT_MAX);
 }
 
 /** Returns how many customers an import may remove if nobody can confirm it. */
@@ -39,10 +38,29 @@ export function exceedsPercent(removed: number, covered: number, percent: number
   return removed * 100 > covered * percent;
 }
 
-/** Formats as `4,799 of 10,000 customers (48%)`. */
-export function describeRemovals(removed: number, covered: number): string {
-  const percent = Math.ceil((removed * 100) / covered);
-  return `${formatInteger(removed)} of ${formatCount(covered, 'customer')} (${percent}%)`;
+/** What an import takes from customers. An ImportOutcome and a CommitImportResponse both have these fields. */
+interface RemovalCounts {
+  readonly removals: number;
+  /** The number of existing records that the import lists or removes. */
+  readonly covered: number;
+  readonly counts?: { readonly removed: number } | undefined;
+  readonly accessChanges?: AccessCounts | undefined;
+}
+
+/** A 0.17.0 replica does not send `removals`. */
+function countRemovals({ removals, counts }: RemovalCounts): number {
+  return Math.max(removals, counts?.removed ?? 0);
+}
+
+/** Returns the object of "remove", such as `the plan of 4,799 of 10,000 customers (48%)`. */
+export function describeRemovals(outcome: RemovalCounts): string {
+  const { covered, counts, accessChanges } = outcome;
+  const removals = countRemovals(outcome);
+  const percent = Math.ceil((removals * 100) / covered);
+  const customers = `${formatInteger(removals)} of ${formatCount(covered, 'customer')} (${percent}%)`;
+  if (removals === counts?.removed) return customers;
+  const isOnlyPlans = removals === accessChanges?.plansRemoved;
+  return `the ${isOnlyPlans ? 'plan' : 'plan or other values'} of ${customers}`;
 }
 
 export function describeSkippedUndo(count: number, sample: readonly string[]): string {

@@ -33,8 +33,7 @@ export async function applyImport(
   const accessChanges: AccessCounts = {};
   const undo = new UndoCollector();
   const kept = { otherKeys: 0, blocked: 0 };
-  const reduced = { all: 0, changed: 0 };
-  let covered = 0;
+  let [covered, reduced, removals] = [0, 0, 0];
   const prefix = formatRecordName(domain, '');
   // `base` lists the writes from before the import, and `vector` lists the current ones. A record recovered from
   // damaged Redis data may be in neither, which is not a conflict.
@@ -48,16 +47,14 @@ export async function applyImport(
   };
   const tally = ({ before, after }: RecordChange, isListed: boolean): void => {
     if (before !== '') covered += 1;
-    if (!isListed && after !== '') {
-      reduced.all += 1;
-      if (before !== after) reduced.changed += 1;
-    }
+    if (!isListed && after !== '') reduced += 1;
     if (before === after) counts.unchanged += Number(isListed);
     else if (after === '') counts.removed += 1;
     else counts[before === '' ? 'added' : 'changed'] += 1;
   };
-  const addToSample = (change: RecordChange): void => {
+  const addToSample = (change: RecordChange, isListed: boolean): void => {
     const kinds = listAccessChanges(change.before, change.after);
+    if (change.after === '' || !isListed || kinds.includes('plansRemoved')) removals += 1;
     for (const kind of kinds) accessChanges[kind] = (accessChanges[kind] ?? 0) + 1;
     const sample = samples[rankChange(change, kinds)] as RecordChange[];
     if (sample.length < SAMPLE_MAX) sample.push(change);
@@ -80,13 +77,14 @@ export async function applyImport(
     if (record === undefined ? row?.writeId === MERGED_FLAG : isWrittenDuringImport(record))
       throw createConflict(name);
     if (change.before !== change.after) {
-      addToSample(change);
+      addToSample(change, row !== undefined);
       undo.add({ descriptor, before: stored, after: text });
     }
     return text === '' ? undefined : { name, text, writeId };
   };
   const records = await current.combine(rows, resolve, (_, { count }) => count === 0 && !isReplace);
-  review?.({ counts, covered, kept, reduced, accessChanges, sample: samples.flat(), cuts, undo });
+  const sample = samples.flat();
+  review?.({ counts, covered, kept, reduced, removals, accessChanges, sample, cuts, undo });
   return { records, counts };
 }
 

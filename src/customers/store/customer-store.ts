@@ -105,8 +105,10 @@ export interface ImportOutcome {
   readonly covered: number;
   /** The numbers of unlisted records that `ImportOptions.scope` protects. */
   readonly kept: { readonly otherKeys: number; readonly blocked: number };
-  /** The unlisted records of which `reduceUnlisted` has left something, and those of them that have lost a value. */
-  readonly reduced: { readonly all: number; readonly changed: number };
+  /** The number of unlisted records of which `reduceUnlisted` has left something. */
+  readonly reduced: number;
+  /** The number of customers who lose their record or their plan, or who are unlisted and lose another value. */
+  readonly removals: number;
   readonly accessChanges: AccessCounts;
   /** Up to 100 changes of each rank (`rankChange`). */
   readonly sample: readonly RecordChange[];

@@ -154,7 +154,7 @@ test('a replacing import keeps newer fields, and trials unless it has dated valu
   const rows = { [ACME]: { ...EXPORTED, ...PRO }, [EVE]: EXPORTED };
   // Eve is removed, and Bob and the customer with a trial each lose a field.
   const refused = await shop.load(rows, { ...requests, commit: { maxRemovals: 2 } });
-  expect(refused.message).toContain('would remove 3 of 5');
+  expect(refused.message).toContain('would remove the plan or other values of 3 of 5');
   expect(await shop.load(rows, requests)).toMatchObject({
     keptNewer: 1,
     keptUnlisted: 3,

@@ -136,8 +136,49 @@ test('a script cannot take the plans of many customers who keep a top-up', async
 
   const { code, errors } = await load(buildTable(1), ['--replace']);
 
-  expect([code, errors]).toEqual([1, [expect.stringContaining('would remove 11 of 12')]]);
+  expect([code, errors]).toEqual([
+    1,
+    [expect.stringContaining('would remove the plan of 11 of 12')],
+  ]);
   expect(await list()).toEqual(before);
+});
+
+/** Returns a table of 20 customers with a billing day. */
+function buildPlans(getPlan: (index: number) => string): string {
+  const rows = Array.from({ length: 20 }, (_, index) => `c${index},${getPlan(index)},5\n`);
+  return `Customer,Plan,Billing day\n${rows.join('')}`;
+}
+
+test('a blank plan column counts as removals, and a change of plan does not', async () => {
+  const { load, list } = await start();
+  await load(buildPlans(() => 'pro'));
+  const [before, blank] = [await list(), buildPlans(() => '')];
+  const removals = 'the plan of 20 of 20 customers (100%)';
+  for (const flags of [[], ['--max-removals', '5%']]) {
+    const { code, errors } = await load(blank, ['--replace', ...flags]);
+    expect([code, errors]).toEqual([1, [expect.stringContaining(`would remove ${removals}`)]]);
+  }
+  const questions: string[] = [];
+  const confirm = (question: string) => Promise.resolve(questions.push(question) < 0);
+  const { errors } = await load(blank, ['--replace'], { terminal: { ...NO_TERMINAL, confirm } });
+  expect(questions).toEqual([`Remove ${removals}?`]);
+  expect(errors[0]).toBe('  customer=c0: plan pro, billing day 5 → billing day 5');
+  expect(await list()).toEqual(before);
+
+  const churn = buildPlans((index) => (index === 0 ? '' : 'team'));
+  expect((await load(churn, ['--replace', '--max-removals', '5%'])).code).toBe(0);
+  expect((await load(blank)).code).toBe(0);
+});
+
+test('the maximum counts each customer once who loses a record or a plan', async () => {
+  const { load } = await start();
+  await load(`${THREE}free,,5\n`);
+  // Initech loses both, Acme loses the plan, and the customer without a plan loses the record.
+  const table = 'Customer,Plan,Billing day\nglobex,pro,20\nacme,,15\n';
+  expect((await load(table, ['--replace', '--max-removals', '2'])).errors).toEqual([
+    expect.stringContaining('would remove the plan or other values of 3 of 4 customers'),
+  ]);
+  expect((await load(table, ['--replace', '--max-removals', '3'])).code).toBe(0);
 });
 
 test('any replica undoes an import, except for the records that have changed since', async () => {

@@ -372,7 +372,9 @@ describeWithMovedClock('dated values', (faketime) => {
     await shop.set('--plan pro');
     await shop.set('--plan basic --from period-end');
     await shop.set('--limit tokens=+5 --until period-end');
-    expect(await shop.sync('customer,plan\nb,pro', '--max-removals 0')).toContain('would remove 1');
+    expect(await shop.sync('customer,plan\nb,pro', '--max-removals 0')).toContain(
+      'would remove the plan of 1',
+    );
     await shop.sync('customer,plan\nb,pro');
     expect(await shop.get('customer=acme')).toMatchObject({
       customer: { summary: `tokens=+5 until ${END}` },
