@@ -93,30 +93,3 @@ test('an export that fails midway says that it is incomplete', async () => {
     'weir: the export stopped after 1 customer: do not use it',
   ]);
 });
-
-test('counter reset warns if it includes a monthly quota', async () => {
-  const counters = [
-    { name: 'burst', allows: '5/second', unit: 'second' },
-    { name: 'monthly', allows: '100/month', unit: 'month' },
-  ];
-  const reset = async (flags: string) => {
-    const line = `counter reset shop a=1 --reason r${flags}`;
-    return (await run(line, (_request, response) => response.end(JSON.stringify({ counters }))))
-      .errors;
-  };
-  expect(await reset('')).toEqual([
-    'warning: the reset includes the quota monthly (100/month). To reset only one limit, use --limit NAME',
-  ]);
-  expect(await reset(' --limit monthly')).toEqual([]);
-});
-
-test('counter reset finds a monthly quota by its unit, whatever the wording', async () => {
-  const counters = [
-    { name: 'burst', unit: 'second', allows: '5/second, all year' },
-    { name: 'billed', unit: 'month', allows: '100 per billing period' },
-  ];
-  const { errors } = await run('counter reset shop a=1 --reason r', (_request, response) =>
-    response.end(JSON.stringify({ counters })),
-  );
-  expect(errors).toEqual([expect.stringContaining('the reset includes the quota billed')]);
-});

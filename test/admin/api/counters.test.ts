@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { startAdminReplica, startOwnRedis } from '../../support/admin-replica.ts';
-import { startReplicaPair } from '../../support/replica-pair.ts';
+import { startReplica, startReplicaPair } from '../../support/replica-pair.ts';
 
 const KINDS = {
   plain: 'rate_limit: { unit: day, requests_per_unit: 5 }',
@@ -54,7 +54,8 @@ test.each(['memory', 'Redis'])(
       expect(dryRun, key).toEqual([0, effect, 'nothing was changed']);
       expect(await counter('credit', '--hits', '3', ...REASON_ARGS), key).toEqual([0, effect]);
       expect(await check(key, 'ann'), key).toBe(200);
-      expect(await counter('reset', ...REASON_ARGS), key).toEqual([
+      const selection = key === 'calendar' ? ['--limit', key] : [];
+      expect(await counter('reset', ...selection, ...REASON_ARGS), key).toEqual([
         0,
         `${rule}: 0 of 5 used (was ${used - 2})`,
       ]);
@@ -81,6 +82,32 @@ test('hits that the cache rejected before a reset do not cancel later refunds', 
   await a.send('plain=ann@3');
   await a.send('plain=ann@-3');
   expect(await a.counts('plain=ann')).toEqual([0]);
+});
+
+test('a reset wipes a quota that is not used up only if --limit names it', async () => {
+  const { weir, allowed, counts } = await startReplica(`domain: shop
+customer_key: customer
+descriptors:
+  - key: customer
+    rate_limit: { name: yearly, unit: year, requests_per_unit: 5 }
+    descriptors:
+      - { key: meter, value: requests, rate_limit: { name: burst, unit: year, requests_per_unit: 2 } }`);
+  const reset = (...args: string[]) =>
+    weir('counter', 'reset', 'shop', 'customer=acme', ...args, ...REASON_ARGS);
+  const refusal =
+    'weir: nothing was changed: the reset would wipe the quota yearly (3 of 5 used). Name the limit to reset with --limit NAME';
+  expect(await reset()).toEqual([0, 'yearly: 0 of 5 used (was 0)', expect.anything()]);
+  expect(await allowed('customer=acme,meter=requests + customer=acme', 3)).toBe(2);
+  expect(await reset()).toEqual([1, refusal, expect.stringMatching(/rejected .* limit burst/)]);
+  expect(await reset('--limit', 'burst')).toContain('burst: 0 of 2 used (was 3)');
+
+  await weir('customer', 'block', 'shop', 'customer=acme', ...REASON_ARGS);
+  expect(await reset()).toContain(refusal);
+  await weir('customer', 'unblock', 'shop', 'customer=acme', ...REASON_ARGS);
+  expect(await counts('customer=acme')).toEqual([3]);
+  expect(await reset('--limit', 'yearly')).toContain('yearly: 0 of 5 used (was 3)');
+  await allowed('customer=acme', 5);
+  expect(await reset()).toContain('yearly: 0 of 5 used (was 5)');
 });
 
 test('credits one or all limits of a descriptor and reports each', async () => {

@@ -17,21 +17,23 @@ async function start() {
   const run = async (line: string) => (await replica.weir(...line.split(' '))).slice(1).join('\n');
   return {
     redisPort,
+    check: replica.check,
     run,
     readJson: async (line: string) => JSON.parse(await run(`${line} --json`)) as unknown,
   };
 }
 
-test('a counter has its unit, which makes a reset warn about billing', async () => {
-  const { run, readJson } = await start();
+test('a counter has its unit, by which a reset finds a quota', async () => {
+  const { run, readJson, check } = await start();
   expect(await readJson('counter get shop user=ann')).toMatchObject({
     counters: expect.arrayContaining([
       expect.objectContaining({ unit: 'month', isUnlimited: false }),
       expect.objectContaining({ unit: '' }),
     ]),
   });
+  await check('user', 'ann');
   expect(await run('counter reset shop user=ann --reason r')).toContain(
-    'includes the quota billed',
+    'would wipe the quota billed',
   );
 });
 

@@ -259,7 +259,15 @@ class Round {
   }
 
   async #reset(client: Client): Promise<void> {
-    await this.#run('counter', 'reset', 'shop', client.descriptor, ...REASON);
+    const { key, limits, isBilled } = client.rule;
+    // A reset of all limits would wipe the yearly count of the bill, and is refused.
+    const selections = isBilled
+      ? limits
+          .filter(({ name }) => name !== 'side')
+          .map(({ name }) => ['--limit', `${key}-${name}`])
+      : [[]];
+    for (const selection of selections)
+      await this.#run('counter', 'reset', 'shop', client.descriptor, ...selection, ...REASON);
     client.applyCommand(this.#deployment.now, 'counter reset', 'all');
   }
 

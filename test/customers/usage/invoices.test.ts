@@ -139,7 +139,7 @@ function defineInvoiceTests(redisClock?: string): void {
     expect(await change(topUp)).toEqual([0, ...effects]);
     await spend('customer=ann', 10, 5);
     await change('counter credit shop customer=ann --hits 5 --quota-only');
-    await change('counter reset shop customer=ann');
+    await change('counter reset shop customer=ann --limit monthly');
     await change('counter credit shop customer=ann --hits 1');
     expect(await listRows('current')).toEqual(['ann allowed=9 rejected=5 refunded=5 limit=10']);
   });

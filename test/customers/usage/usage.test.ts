@@ -138,7 +138,9 @@ function defineSlowTests(faketime?: string): void {
         .toContain(`keep_periods: ${periods}`);
       await replica.send('customer=acme', periods);
     }
-    await replica.weir('counter', 'reset', 'shop', 'customer=acme', '--reason', 'goodwill');
+    await replica.weir(
+      ...'counter reset shop customer=acme --limit customer --reason goodwill'.split(' '),
+    );
     // The note for the whole period is written in the background.
     await until(
       () => replica.listRows('current', 'customer'),
