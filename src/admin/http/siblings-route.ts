@@ -3,7 +3,7 @@
  * it, so JSON_ENDPOINT and client certificates do not apply. Only decrypting shows whether a message is genuine, so the
  * route bounds how many it decrypts in vain.
  */
-import { SIBLING_MESSAGE_BYTES_MAX } from '../../core/siblings-route.ts';
+import { SIBLING_MESSAGE_BYTES_MAX, WITNESS_HEADER } from '../../core/siblings-route.ts';
 import type { DurationMs, MonotonicMs } from '../../core/time.ts';
 import { monotonicNow } from '../../runtime/clocks.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -16,11 +16,12 @@ const ADDRESS_REFUSALS_MAX = 100;
 /** Higher than the maximum of one address, so that a single caller cannot stop the exchange. */
 const REFUSALS_MAX = 500;
 
-export interface SiblingsRouteOptions extends Pick<Replica, 'receiveHits'> {
+export interface SiblingsRouteOptions extends Pick<Replica, 'receiveHits' | 'whyNotReady'> {
   readonly bodies: BodyMemory;
 }
 
-export function createSiblingsRoute({ bodies, receiveHits }: SiblingsRouteOptions): RouteHandler {
+export function createSiblingsRoute(options: SiblingsRouteOptions): RouteHandler {
+  const { bodies, receiveHits, whyNotReady } = options;
   let period = new Refusals(monotonicNow());
   return async (request, response) => {
     const address = request.socket.remoteAddress ?? '';
@@ -38,7 +39,9 @@ export function createSiblingsRoute({ bodies, receiveHits }: SiblingsRouteOption
       refusals.add(address, 1);
       const reply = await receiveHits(body.bytes, Number(parseQuery(request).get('worker')));
       if (reply !== 'refused') refusals.add(address, -1);
-      if (reply === 'accepted') response.writeHead(204).end();
+      // A replica that is draining or waiting for a rollout could not take the sender's traffic.
+      if (reply === 'witnessed' && whyNotReady() === null) response.setHeader(WITNESS_HEADER, '1');
+      if (reply === 'accepted' || reply === 'witnessed') response.writeHead(204).end();
       else if (reply === 'declined')
         sendText(response, 409, 'cannot take this handover: try another replica\n');
       else sendText(response, 403, 'not a current message for this replica\n');

@@ -4,7 +4,7 @@
  * - `isReady` (GET /ready): the replica should receive new traffic. It is false until rules are loaded, because the
  *   replica would allow requests that other replicas reject.
  * - `isServing` (gRPC health, which Envoy checks): like `isReady`, but also true if there are no limits files
- *   at all, which is not an error.
+ *   at all, which is not an error. It is false while this process alone lacks Redis.
  * - `isHealthy` (GET /healthcheck, usually the liveness probe): by default, it stays true without rules,
  *   because a restart would not load any.
  *
@@ -33,6 +33,7 @@ export class HealthState {
   #isStoreHealthy: boolean;
   #storeRefusal: string | null = null;
   #recordRefusal: string | null = null;
+  #isCutOff = false;
   #isDraining = false;
   readonly #listeners: HealthListener[] = [];
 
@@ -61,7 +62,7 @@ export class HealthState {
   }
 
   get isServing(): boolean {
-    return this.isReady || (this.#isUnconfigured && this.isHealthy);
+    return !this.#isCutOff && (this.isReady || (this.#isUnconfigured && this.isHealthy));
   }
 
   /** The reason to show an operator, or '' if the replica is ready. */
@@ -96,6 +97,16 @@ export class HealthState {
   setRecordRefusal(reason: string | null): void {
     const wasServing = this.isServing;
     this.#recordRefusal = reason;
+    this.#notifyIfChanged(wasServing);
+  }
+
+  /**
+   * Affects only `isServing`, because Envoy calls all replicas if none is healthy. Failing /ready could leave a Service
+   * without endpoints.
+   */
+  setCutOff(isCutOff: boolean): void {
+    const wasServing = this.isServing;
+    this.#isCutOff = isCutOff;
     this.#notifyIfChanged(wasServing);
   }
 

@@ -5,7 +5,7 @@
 import type { HttpResult, Replica } from '../../admin/replica/replica.ts';
 import type { SideListener } from '../service.ts';
 
-const STARTING = 'starting';
+export const STARTING = 'starting';
 const STILL_STARTING_RESPONSE: HttpResult = {
   status: 503,
   contentType: 'text/plain; charset=utf-8',

@@ -4,29 +4,21 @@
  * refuses one. After that, every failure is an outage, which the failure modes handle.
  */
 import type { KeyFormat } from '../../core/rules/key-format.ts';
-import type { Rule } from '../../core/rules/rule.ts';
-import { Unit } from '../../core/rules/unit.ts';
-import { createRetentionWindow, EPOCH_CALENDAR, NO_WINDOW } from '../../core/rules/window.ts';
 import type { DurationMs } from '../../core/time.ts';
-import {
-  createBackgroundGroup,
-  createInternalCharge,
-  HOURLY_LIMIT,
-} from '../../counters/groups.ts';
 import { ConnectionReporter } from '../../counters/redis/connection/connection-reporter.ts';
 import { loadCredentials } from '../../counters/redis/connection/redis-login.ts';
 import { OTHER_NODE } from '../../counters/redis/error-counts.ts';
 import type { RedisErrorRow } from '../../counters/redis/redis-error-rows.ts';
 import { classifyFailure } from '../../counters/redis/redis-errors.ts';
 import type { RedisEvent } from '../../counters/redis/redis-options.ts';
-import type { Charge, ChargeGroup } from '../../limiter/counter-store.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import { monotonicNow, wallNow } from '../../runtime/clocks.ts';
+import { monotonicNow } from '../../runtime/clocks.ts';
 import { pause } from '../../runtime/waits.ts';
 import { toRedisAccess } from '../../settings/redis-address.ts';
 import type { RedisSettings } from '../../settings/settings.ts';
 import { toPerSecondAdvice } from '../monitoring/event-logs.ts';
 import type { RedisBackend } from '../stores/redis-nodes.ts';
+import { sendTestWrites } from '../stores/test-writes.ts';
 
 /** The error classes that mean a wrong setting. Any other error can be a passing state of Redis. */
 const WRONG_SETTINGS: ReadonlySet<string> = new Set([
@@ -54,15 +46,9 @@ const WRONG_SERVERS: ReadonlySet<string> = new Set(['readonly', 'moved', 'ask'])
 const PRIMARY_FAULTS: ReadonlySet<string> = new Set(['oom', 'misconf', 'noreplicas']);
 
 const RETRY_INTERVAL_MS: DurationMs = 500;
-const WRITE_MS_MAX: DurationMs = 2000;
 const FIRST_WRITES_MAX = 5;
-/** A proxy hides which server has a key. This many keys miss a given one of 10 servers in 1 of 850 cases. */
-const PROXY_KEYS = 64;
-/** The search for a key on each primary of a cluster. It misses a given one of 256 bins in 1 of 9 million cases. */
-const CLUSTER_KEYS_TRIED_MAX = 4096;
 /** The source of a refusal that concerns the connection to Redis, and no particular primary or key. */
 const CONNECTION = '';
-const DESCRIPTOR_KEY = 'weir:ready';
 const NO_AWS_CREDENTIALS =
   'This replica has no AWS credentials for Redis (aws_credentials). The log names the failed lookup.';
 const NO_GOOGLE_CREDENTIALS =
@@ -156,9 +142,8 @@ export class StartupRefusal {
   /** Returns the error classes of the keys that failed. */
   async #write(backend: RedisBackend, rules: Pick<RuleSource, 'current'>): Promise<string[]> {
     if (!backend.store.isHealthy || this.#done.signal.aborted) return [];
-    const writes = selectWrites(backend, createWriteFactory(rules, this.#options.keyFormat));
+    const writes = await sendTestWrites(backend, rules, this.#options.keyFormat);
     const groups = [...writes.values()];
-    await new Promise((onComplete) => backend.store.charge(groups, { onComplete }));
     const failures = groups.flatMap(({ failure }) => failure ?? []);
     const classes = failures.map((failure) => classifyFailure(failure).name);
     if (classes.some((name) => PRIMARY_FAULTS.has(name))) this.#hasReachedPrimary = true;
@@ -206,55 +191,4 @@ function describePermission(text: string, keyPrefix: string): string {
   const [, command] = /'([\w|]+)' command/.exec(text) ?? [];
   if (command !== undefined) return `Grant +${command}.`;
   return /\bkeys?\b/.test(text) ? `Grant ~${keyPrefix}*.` : 'ACL LOG in Redis names the command.';
-}
-
-function isCounted({ limit }: Rule): boolean {
-  return limit.window !== NO_WINDOW;
-}
-
-/** Returns a write for each primary of a cluster, by its address. Outside a cluster, the writes are numbered. */
-function selectWrites(
-  backend: RedisBackend,
-  createWrite: (index: number) => ChargeGroup,
-): Map<string, ChargeGroup> {
-  const { cluster } = backend;
-  if (cluster === null) {
-    const length = backend.isSharded() ? PROXY_KEYS : 1;
-    return new Map(Array.from({ length }, (_, index) => [String(index), createWrite(index)]));
-  }
-  const { bins } = cluster;
-  const owners = new Set(bins.routes.map(({ bin }) => cluster.getOwner(bin)));
-  const writes = new Map<string, ChargeGroup>();
-  for (let index = 0; index < CLUSTER_KEYS_TRIED_MAX && owners.size > 0; index++) {
-    const write = createWrite(index);
-    const owner = cluster.getOwner(bins.getBin(write.charges[0] as Charge));
-    if (owners.delete(owner) && owner !== null) writes.set(owner.address, write);
-  }
-  return writes;
-}
-
-/**
- * The keys begin like the counters of a real rule, because an ACL can cover Weir's internal keys without its counters,
- * or only some domains.
- */
-function createWriteFactory(
-  { current }: Pick<RuleSource, 'current'>,
-  format: KeyFormat,
-): (index: number) => ChargeGroup {
-  const sample = [...(current?.domains.values() ?? [])].find(({ rules }) => rules.some(isCounted));
-  const domain = sample?.domain ?? DESCRIPTOR_KEY;
-  const { window } = sample?.rules.find(isCounted)?.limit ?? HOURLY_LIMIT;
-  const scope = format.formatScope(domain, window, [DESCRIPTOR_KEY], '');
-  const start = scope + format.formatHead(domain) + format.formatKeyPart(DESCRIPTOR_KEY);
-  // The keys expire within a second. They hold values, so that a Redis restart does not report them as lost hits.
-  const second = EPOCH_CALENDAR.getWindow(Unit.SECOND);
-  const lifetime = createRetentionWindow(second, second.findStart(wallNow()), 0, 'value');
-  const limit = { ...HOURLY_LIMIT, window: lifetime };
-  return (index) => {
-    const key = start + format.formatValuePart(String(index), true);
-    return createBackgroundGroup(
-      [createInternalCharge({ key }, limit, 1)],
-      monotonicNow() + WRITE_MS_MAX,
-    );
-  };
 }

@@ -6,6 +6,7 @@ import { availableParallelism } from 'node:os';
 import type { ReplicaQueries } from '../../admin/replica/replica.ts';
 import type { DescriptorSlice } from '../../config/reload/descriptor-slice.ts';
 import type { OperationErrorCode } from '../../core/operation-error.ts';
+import type { Membership } from '../../counters/siblings/joining.ts';
 import type { OverrideDelta } from '../../customers/overrides/override-delta.ts';
 import type { OverrideSet } from '../../customers/overrides/override-set.ts';
 import type { Settings } from '../../settings/settings.ts';
@@ -82,6 +83,8 @@ export type WorkerReport =
       readonly isStoreUnresponsive?: true;
       /** The worker has never loaded the customer records. */
       readonly lacksRecords?: true;
+      /** Absent once the worker has joined its siblings. */
+      readonly membership?: Membership;
     }
   /** The rules of this version are compiled. */
   | { readonly kind: 'ready'; readonly version: number }

@@ -5,6 +5,7 @@
 import type { ChildProcess } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { OperationError } from '../../core/operation-error.ts';
+import type { Membership } from '../../counters/siblings/joining.ts';
 import type { OverrideDelta } from '../../customers/overrides/override-delta.ts';
 import type { OverrideSet } from '../../customers/overrides/override-set.ts';
 import type { WorkerCommand, WorkerQueries, WorkerReport } from './protocol.ts';
@@ -63,6 +64,7 @@ export class WorkerChild implements RuleReceiver {
   isStoreUnresponsive = false;
   /** The worker has not reported that it has loaded the customer records. */
   lacksRecords = true;
+  membership: Membership = 'unlisted';
   /**
    * The number of open connections that the worker last reported. Infinity means that the worker ran out of file
    * descriptors. The pool then prefers other workers until the next report.
@@ -218,6 +220,7 @@ export class WorkerChild implements RuleReceiver {
       this.whyUnhealthy = report.whyUnhealthy ?? null;
       this.isStoreUnresponsive = report.isStoreUnresponsive === true;
       this.lacksRecords = report.lacksRecords === true;
+      this.membership = report.membership ?? 'joined';
       this.#connections = report.connections;
     } else if (report.kind === 'connection-ack') {
       this.#connections = report.connections;

@@ -26,7 +26,7 @@ export interface WorkerDependencies {
   };
   readonly overrides: { put(set: OverrideSet): void };
   readonly replica: ReplicaQueries &
-    Pick<Replica, 'isStoreUnresponsive' | 'lacksRecords' | 'whyUnhealthy'>;
+    Pick<Replica, 'isStoreUnresponsive' | 'lacksRecords' | 'getMembership' | 'whyUnhealthy'>;
   /** The worker exits with code 1 if its shutdown takes longer than this. */
   readonly stopMsMax: DurationMs;
   readonly exit: (code: number) => void;
@@ -141,9 +141,11 @@ export class Worker {
   #sendHeartbeat(): void {
     const { link, health, listener, replica } = this.#deps;
     const { isHealthy } = health;
+    const membership = replica.getMembership();
     const storeState = {
       ...(replica.isStoreUnresponsive() && { isStoreUnresponsive: true as const }),
       ...(replica.lacksRecords() && { lacksRecords: true as const }),
+      ...(membership !== 'joined' && { membership }),
     };
     const { connectionCount: connections } = listener;
     const whyUnhealthy = replica.whyUnhealthy();

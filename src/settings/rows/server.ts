@@ -91,6 +91,10 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   bool('HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED', 'false', {
     doc: 'Fails `/healthcheck` until limits are loaded. See [Health checks](../guides/high-availability.md#health-checks).',
   }),
+  text('REPLICAS_DNS_NAME', '', {
+    origin: 'weir',
+    doc: 'DNS name that lists only the ready replicas of this deployment, such as its headless Service. While one of them is ready, a new replica [fails `/ready` until it has reached Redis](failure-handling.md#redis-settings-and-rollouts). The chart and the Kustomize base set it.',
+  }),
   duration('DRAIN_DELAY', '0s', [0, DAY_MS], {
     origin: 'weir',
     doc: 'How long Weir keeps serving after a shutdown signal. Health checks fail during this time, so that Envoy moves to other replicas. Weir then sends GOAWAY.',

@@ -93,6 +93,25 @@ test('the release of a concurrency slot is handed over', async () => {
   ]);
 });
 
+test.each([
+  ['accepted', [2, 3]],
+  ['declined', [5, 0]],
+  ['unknown', [2, 0]],
+] as const)(
+  'a running replica passes only its releases, in a message that is %s',
+  async (delivery, [kept, taken]) => {
+    using fleet = startOutage(2);
+    const limit = { ...HOURLY_LIMIT, capacity: 5, window: createConcurrencyWindow(60_000, 5) };
+    fill(fleet, A, 2);
+    fill(fleet, A, 3, { limit, slot: 7, key: 'slots' });
+    const { key } = fleet.replicas[B]!.inbox;
+    const post = async (message: Buffer) =>
+      delivery === 'accepted' ? fleet.carry(B, message) : delivery;
+    await fleet.replicas[A]!.handover.passReleases({ key, post });
+    expect(countEntries(fleet)).toEqual([kept, taken]);
+  },
+);
+
 test('hits pass through replicas that stop one after another, and the last one keeps them', async () => {
   using fleet = startOutage(3);
   fleet.allowed('user=ann', 30, [A, B, C]);

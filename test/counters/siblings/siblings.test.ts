@@ -31,6 +31,7 @@ async function startPair() {
   const state = { requests: 0, decrypted: 0, interceptor: null as RequestListener | null };
   const route = createSiblingsRoute({
     bodies: new BodyMemory({ bodyBytesMax: 100, totalBytesMax: 8_000_000 }),
+    whyNotReady: () => null,
     receiveHits: async (message) => {
       state.decrypted += 1;
       return receiver.siblings.receive(message);

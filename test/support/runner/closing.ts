@@ -7,3 +7,10 @@ export function closeAfterTest<T extends { close(): unknown }>(resource: T): T {
   });
   return resource;
 }
+
+/** Like `closeAfterTest`, for a resource that `using` would dispose. */
+export function disposeAfterTest<T extends AsyncDisposable | Disposable>(resource: T): T {
+  const stack = new AsyncDisposableStack();
+  onTestFinished(() => stack.disposeAsync());
+  return stack.use(resource);
+}

@@ -26,6 +26,12 @@ export class Forwarder {
     for (const socket of this.#sockets) socket.uncork();
   }
 
+  /** Unlike setting `target`, this also ends the existing connections. */
+  reconnectTo(target: number): void {
+    this.target = target;
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.#server.close();
     for (const socket of this.#sockets) socket.destroy();

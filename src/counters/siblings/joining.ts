@@ -1,0 +1,28 @@
+/**
+ * Decides whether a new replica must leave its traffic to the others. Until Redis has listed it, the replica has no counts
+ * and no siblings, so it would allow every client's whole limit again.
+ */
+
+/**
+ * - `unlisted`: the latest heartbeat has failed, or none has ended.
+ * - `listed`: the process knows its siblings, which may not know it yet.
+ * - `joined`: the siblings have had a heartbeat interval to find the process. This state is final.
+ */
+export type Membership = 'unlisted' | 'listed' | 'joined';
+
+/** `unsupported` means that Redis works, but will never run the heartbeat. */
+export type HeartbeatResult = 'succeeded' | 'failed' | 'unsupported';
+
+export function advanceMembership(membership: Membership, result: HeartbeatResult): Membership {
+  if (membership === 'joined' || result === 'unsupported') return 'joined';
+  if (result === 'failed') return 'unlisted';
+  return membership === 'listed' ? 'joined' : 'listed';
+}
+
+/**
+ * Without another ready replica, Envoy would allow everything, which is worse than a second limit. Once the result is
+ * false, the caller must not ask again, because a ready replica stays ready.
+ */
+export function mustAwaitFleet(membership: Membership, isAnotherReady: boolean): boolean {
+  return membership !== 'joined' && isAnotherReady;
+}
