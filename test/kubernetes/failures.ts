@@ -24,6 +24,7 @@ descriptors:
   - { key: user, rate_limit: { unit: year, requests_per_unit: ${OUTAGE_LIMIT} } }
   - { key: customer, rate_limit: { unit: year, requests_per_unit: ${FREE_LIMIT}, plans: { pro: ${PRO_LIMIT} } } }
 `;
+const WITHOUT_PLANS = LIMITS.replace(/, plans: .*? }/, '');
 const VALUES = {
   image: { registry: 'localhost', tag: 'latest' },
   redis: { url: 'redis:6379', timeout: '1s' },
@@ -146,6 +147,39 @@ async function rollOutWithoutRedis(): Promise<{ pinned: number; abuser: number }
   return result;
 }
 
-const STEPS = { install, scaleDownAndRollOut, rollOutInvalidFile, rollOutWithoutRedis };
+/** Only the ready pods hold the new one back, because it needs no customer records. */
+async function rollOutWithoutPlans(): Promise<{ during: number; after: number }> {
+  await upgrade('plain', {}, WITHOUT_PLANS);
+  await waitForRevision('plain');
+  const old = await listReadyAddresses();
+  await operator.run('kubectl delete pod redis');
+  const before = await send(old.slice(0, 1), 'user=eve', OUTAGE_LIMIT);
+  await upgrade('waiting', {}, WITHOUT_PLANS);
+  await expectStoppedRollout('waiting', /has not reached Redis/, old);
+  const during = before + (await send(await listReadyAddresses(), 'user=eve', OUTAGE_LIMIT));
+  cluster.apply(...buildRedis('default'));
+  await waitForRevision('waiting');
+  return { during, after: await send(await listReadyAddresses(), 'user=eve', OUTAGE_LIMIT) };
+}
+
+/** Returns how many requests of a new client the replacement allows while Redis is still down. */
+async function replaceOnlyPod(): Promise<number> {
+  await upgrade('waiting', { replicas: 1 }, WITHOUT_PLANS);
+  await waitForRevision('waiting', 1);
+  const [old] = await listPods();
+  await operator.run('kubectl delete pod redis');
+  await operator.run(`kubectl delete pod ${old?.metadata.name}`);
+  await waitForRevision('waiting', 1);
+  return send(await listReadyAddresses(), 'user=bob', 2 * OUTAGE_LIMIT);
+}
+
+const STEPS = {
+  install,
+  scaleDownAndRollOut,
+  rollOutInvalidFile,
+  rollOutWithoutRedis,
+  rollOutWithoutPlans,
+  replaceOnlyPod,
+};
 const LOGS = 'kubectl logs --selector app.kubernetes.io/name=weir --prefix --tail=30';
 await runSteps(STEPS, operator, LOGS);

@@ -1,6 +1,6 @@
 /**
  * Runs the Helm chart in a real Kubernetes cluster. No call may be lost during an upgrade, a rollback, an eviction or a
- * quota leader crash, and a rollout must stop with a denied Redis user, an invalid limits file or no customer records.
+ * quota leader crash, and a rollout must stop with a denied Redis user, an invalid limits file or no Redis.
  * Run `npm run test:kubernetes` as root on Linux.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -136,13 +136,15 @@ test(
 );
 
 test(
-  'keeps limiting through an invalid file and a Redis outage, and finishes both rollouts after the repair',
+  'keeps limiting through an invalid file and a Redis outage, and finishes each rollout after the repair',
   async () => {
     const results = await runScenario(FAILURES, [options, HELM], SCENARIO_MS_MAX);
     expect(results).toMatchObject({
       scaleDownAndRollOut: 'ok',
       rollOutInvalidFile: 'ok',
       rollOutWithoutRedis: { pinned: 95 },
+      rollOutWithoutPlans: { during: 100, after: 0 },
+      replaceOnlyPod: 100,
     });
   },
   TEST_MS_MAX,

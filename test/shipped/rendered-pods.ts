@@ -36,10 +36,12 @@ export function resolveEnv(manifests: readonly Manifest[], role: Role, podName =
     else if (valueFrom.fieldRef?.fieldPath === 'metadata.name') resolved[name] = podName;
     else if (valueFrom.fieldRef?.fieldPath === 'status.hostIP') resolved[name] = '127.0.0.1';
     else {
-      const { key, optional } = valueFrom.secretKeyRef;
-      const secret = readData(manifests, 'Secret', valueFrom.secretKeyRef)[key];
-      if (secret !== undefined) resolved[name] = secret;
-      else if (!optional) throw new Error(`the Secret of ${name} has no key ${key}`);
+      const kind = valueFrom.secretKeyRef === undefined ? 'ConfigMap' : 'Secret';
+      const reference = valueFrom.secretKeyRef ?? valueFrom.configMapKeyRef;
+      const { key, optional } = reference;
+      const found = readData(manifests, kind, reference)[key];
+      if (found !== undefined) resolved[name] = found;
+      else if (!optional) throw new Error(`the ${kind} of ${name} has no key ${key}`);
     }
   }
   return resolved;

@@ -12,6 +12,7 @@
   "LOG_FORMAT" "json"
   "DRAIN_DELAY" (printf "%ds" (int .Values.drainDelaySeconds))
   "GRPC_MAX_CONNECTION_AGE" .Values.connectionAge
+  "REPLICAS_DNS_NAME" (printf "%s-headless" (include "weir.fullname" .))
 -}}
 {{- if .Values.limits.mergeDomains }}{{ $_ := set $set "MERGE_DOMAIN_CONFIG" "true" }}{{ end -}}
 {{- with .Values.redis -}}
@@ -128,7 +129,10 @@ spec:
       image: {{ include "weir.image" $ }}
       imagePullPolicy: {{ $values.image.pullPolicy }}
       env:
-        {{- range $name, $value := include "weir.settings" $ | fromYaml }}
+        {{- $settings := include "weir.settings" $ | fromYaml }}
+        {{- /* No Service leads to a voter's gRPC port, and a voter must not wait for Redis to join its group. */}}
+        {{- if eq .role "voter" }}{{ $_ := unset $settings "REPLICAS_DNS_NAME" }}{{ end }}
+        {{- range $name, $value := $settings }}
         - { name: {{ $name }}, value: {{ $value | quote }} }
         {{- end }}
         {{- with $values.redis.existingSecret }}

@@ -4,9 +4,9 @@ kind: Component
 patches:
   - target: { kind: Deployment, name: weir }
     patch: |
-      - { op: add, path: /spec/template/spec/containers/0/env/-, value: { name: GRPC_SERVER_USE_TLS, value: "true" } }
-      - { op: add, path: /spec/template/spec/containers/0/env/-, value: { name: GRPC_SERVER_TLS_CERT, value: /etc/weir/tls/tls.crt } }
-      - { op: add, path: /spec/template/spec/containers/0/env/-, value: { name: GRPC_SERVER_TLS_KEY, value: /etc/weir/tls/tls.key } }
+      - { op: add, path: /spec/template/spec/containers/0/env/-2, value: { name: GRPC_SERVER_USE_TLS, value: "true" } }
+      - { op: add, path: /spec/template/spec/containers/0/env/-2, value: { name: GRPC_SERVER_TLS_CERT, value: /etc/weir/tls/tls.crt } }
+      - { op: add, path: /spec/template/spec/containers/0/env/-2, value: { name: GRPC_SERVER_TLS_KEY, value: /etc/weir/tls/tls.key } }
       - { op: add, path: /spec/template/spec/containers/0/volumeMounts/-, value: { name: tls, mountPath: /etc/weir/tls, readOnly: true } }
       - { op: add, path: /spec/template/spec/volumes/-, value: { name: tls, secret: { secretName: weir-tls } } }
   - target: { kind: Service, name: "weir(-headless)?" }

@@ -14,7 +14,7 @@ patches:
         path: /spec/template/spec/containers/0/envFrom
         value: [{ configMapRef: { name: weir-quota } }]
       - op: add
-        path: /spec/template/spec/containers/0/env/-
+        path: /spec/template/spec/containers/0/env/-2
         value: { name: QUOTA_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
       - { op: add, path: /spec/template/spec/containers/0/volumeMounts/-, value: { name: quota-tls, mountPath: /etc/weir/quota-tls, readOnly: true } }
       - { op: add, path: /spec/template/spec/volumes/-, value: { name: quota-tls, secret: { secretName: weir-quota-tls } } }
