@@ -93,7 +93,7 @@ export const SERVER_ROWS = defineRows({ group: 'Server', origin: 'reference' }, 
   }),
   text('REPLICAS_DNS_NAME', '', {
     origin: 'weir',
-    doc: 'DNS name that lists only the ready replicas of this deployment, such as its headless Service. While one of them is ready, a new replica [fails `/ready` until it has reached Redis](failure-handling.md#redis-settings-and-rollouts). The chart and the Kustomize base set it.',
+    doc: 'DNS name that lists only the ready replicas of this deployment, such as its headless Service. While one of them is ready, a new replica [fails `/ready` until it has reached Redis](redis-outages.md#starting-a-replica). The chart and the Kustomize base set it.',
   }),
   duration('DRAIN_DELAY', '0s', [0, DAY_MS], {
     origin: 'weir',
