@@ -197,12 +197,17 @@ describe.for([
 });
 
 test.for([
-  { how: 'the chart', render: () => renderChart({ ...VALUES['voters'], fullnameOverride: 'edge-weir' }) },
+  {
+    how: 'the chart',
+    render: () => renderChart({ ...VALUES['voters'], fullnameOverride: 'edge-weir' }),
+  },
   { how: 'an overlay', render: () => renderOverlay(['redis', 'voters'], { namePrefix: 'edge-' }) },
 ])('REPLICAS_DNS_NAME lists the ready replicas, also if $how renames them', async ({ render }) => {
   const manifests = await render();
   const name = resolveEnv(manifests, 'server')['REPLICAS_DNS_NAME'];
-  const service = manifests.find(({ kind, metadata }) => kind === 'Service' && metadata.name === name);
+  const service = manifests.find(
+    ({ kind, metadata }) => kind === 'Service' && metadata.name === name,
+  );
   expect(name).toBe('edge-weir-headless');
   expect(service?.['spec']).toMatchObject({
     clusterIP: 'None',
