@@ -9,3 +9,12 @@ export const WITNESS_HEADER = 'x-weir-witness';
  * the receiver has not taken, which the sender may then give to another.
  */
 export type SiblingReply = 'accepted' | 'witnessed' | 'declined' | 'refused';
+
+/**
+ * How far a new process has come in joining its siblings.
+ *
+ * - `unlisted`: the latest heartbeat has failed, or none has ended.
+ * - `listed`: the process knows its siblings, which may not know it yet.
+ * - `joined`: the siblings have had a heartbeat interval to find the process. This state is final.
+ */
+export type Membership = 'unlisted' | 'listed' | 'joined';

@@ -2,13 +2,7 @@
  * Decides whether a new replica must leave its traffic to the others. Until Redis has listed it, the replica has no counts
  * and no siblings, so it would allow every client's whole limit again.
  */
-
-/**
- * - `unlisted`: the latest heartbeat has failed, or none has ended.
- * - `listed`: the process knows its siblings, which may not know it yet.
- * - `joined`: the siblings have had a heartbeat interval to find the process. This state is final.
- */
-export type Membership = 'unlisted' | 'listed' | 'joined';
+import type { Membership } from '../../core/siblings-route.ts';
 
 /** `unsupported` means that Redis works, but will never run the heartbeat. */
 export type HeartbeatResult = 'succeeded' | 'failed' | 'unsupported';

@@ -6,7 +6,7 @@ import { availableParallelism } from 'node:os';
 import type { ReplicaQueries } from '../../admin/replica/replica.ts';
 import type { DescriptorSlice } from '../../config/reload/descriptor-slice.ts';
 import type { OperationErrorCode } from '../../core/operation-error.ts';
-import type { Membership } from '../../counters/siblings/joining.ts';
+import type { Membership } from '../../core/siblings-route.ts';
 import type { OverrideDelta } from '../../customers/overrides/override-delta.ts';
 import type { OverrideSet } from '../../customers/overrides/override-set.ts';
 import type { Settings } from '../../settings/settings.ts';

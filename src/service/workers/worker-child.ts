@@ -5,7 +5,7 @@
 import type { ChildProcess } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { OperationError } from '../../core/operation-error.ts';
-import type { Membership } from '../../counters/siblings/joining.ts';
+import type { Membership } from '../../core/siblings-route.ts';
 import type { OverrideDelta } from '../../customers/overrides/override-delta.ts';
 import type { OverrideSet } from '../../customers/overrides/override-set.ts';
 import type { WorkerCommand, WorkerQueries, WorkerReport } from './protocol.ts';

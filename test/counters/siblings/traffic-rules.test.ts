@@ -1,10 +1,10 @@
 /** The two rules that keep traffic from a replica which knows less than the others, as pure steps. */
 import { expect, test } from 'vitest';
+import type { Membership } from '../../../src/core/siblings-route.ts';
 import { advanceCutOff, isWitness, UNWITNESSED } from '../../../src/counters/siblings/cut-off.ts';
 import {
   advanceMembership,
   type HeartbeatResult,
-  type Membership,
   mustAwaitFleet,
 } from '../../../src/counters/siblings/joining.ts';
 

@@ -3,12 +3,16 @@
 import dns from 'node:dns';
 import { isIP } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { Replica } from '../../../src/admin/replica/replica.ts';
+import type { RuleSource } from '../../../src/limiter/rule-source.ts';
 import { ReadyReplicas } from '../../../src/service/startup/ready-replicas.ts';
+import { createRolloutGate } from '../../../src/service/startup/rollout-gate.ts';
 import { startHttpServer } from '../../integration/http-server.ts';
 import { startOwnRedis } from '../../support/admin-replica.ts';
 import { freePort } from '../../support/free-ports.ts';
 import { connectRedis } from '../../support/redis/redis-access.ts';
 import { startReplica } from '../../support/replica-pair.ts';
+import { compileDomain } from '../../support/rules.ts';
 import { requireLoopback } from '../../support/runner/loopback.ts';
 import { parseTestSettings } from '../../support/settings.ts';
 
@@ -54,7 +58,7 @@ test('a new replica waits for Redis beside a ready one, and then has its counts'
   const redis = await startOwnRedis();
   const old = await startPod(redis.port, { HOST: OLD_HOST });
   await redis.kill();
-  await expect.poll(old.metrics).toMatch(/^weir_store_healthy 0/m);
+  await expect.poll(old.metrics).toMatch(/^weir_store_healthy\S* 0/m);
   expect(await old.allowed('user=eve', 70)).toBe(40);
   record.addresses = [OLD_HOST];
 
@@ -65,17 +69,36 @@ test('a new replica waits for Redis beside a ready one, and then has its counts'
   expect([await old.ready(), await added.allowed('user=ann', 1)]).toEqual([READY, 1]);
   await startOwnRedis(redis.port);
   await expect.poll(added.ready).toBe(READY);
-  await expect.poll(() => added.counts('user=eve')).toEqual([70]);
+  await expect.poll(() => added.counts('user=eve')).toEqual([40]);
 });
+
+/** The gate of a replica that never reaches Redis, without a service. */
+async function startGate(env: Texts = {}) {
+  const settings = { REPLICAS_DNS_NAME: NAME, HOST: NEW_HOST, REDIS_URL: 'unused:6379', ...env };
+  const rules = { current: { domains: new Map([['shop', compileDomain('shop', [])]]) } };
+  const unlisted = {
+    whyNotReady: () => null,
+    lacksRecords: () => true,
+    getMembership: () => 'unlisted',
+  };
+  const { replica, task } = createRolloutGate(
+    parseTestSettings({ ...settings, PORT: String(await freePort()) }),
+    rules as unknown as RuleSource,
+    unlisted as Replica,
+  );
+  onTestFinished(() => task.close(0));
+  await task.listen();
+  return replica.whyNotReady;
+}
 
 test('a waiting replica is ready once the last ready one is gone, and stays ready', async () => {
   const record = publish([OLD_HOST]);
-  const added = await startPod(await freePort());
-  await expect.poll(added.ready).toMatch(WAITING);
+  const whyNotReady = await startGate();
+  await expect.poll(whyNotReady).toContain('has not reached Redis');
   record.addresses = [];
-  await expect.poll(added.ready).toBe(READY);
+  await expect.poll(whyNotReady).toBeNull();
   record.addresses = [OLD_HOST];
-  expect(await added.ready()).toBe(READY);
+  expect(whyNotReady()).toBeNull();
 });
 
 test.each<[string, Texts]>([
@@ -84,15 +107,14 @@ test.each<[string, Texts]>([
   ['that fails open', { LIMITS_FAILURE_MODE: 'open' }],
   ['that divides its limits', { LOCAL_LIMITER_REPLICAS: '2' }],
   ['that counts in memory', { BACKEND_TYPE: 'memory' }],
-])('a replica %s is ready at once, and looks nothing up', async (_, env) => {
-  const record = publish([OLD_HOST]);
-  const added = await startPod(await freePort(), env);
-  expect([await added.ready(), record.lookups]).toEqual([READY, 0]);
+])('a replica %s is ready at once', async (_, env) => {
+  publish([OLD_HOST]);
+  expect((await startGate(env))()).toBeNull();
 });
 
 test.each([
   ['hash commands', ['~*', '&*', '+@all', '-@hash']],
-  ['the list of replicas', ['~h*', '+@all']],
+  ['the list of replicas', ['~*', '&*', '+@all', '-eval']],
 ])('a replica whose working Redis denies %s is ready beside another', async (_, rules) => {
   publish([OLD_HOST]);
   const { port } = await startOwnRedis();

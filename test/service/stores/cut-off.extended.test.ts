@@ -1,6 +1,6 @@
 /** Repeats cut-off-monitor.test.ts with real replicas, which wait for real heartbeats. */
 import { expect, test } from 'vitest';
-import { startOwnRedis } from '../../support/admin-replica.ts';
+import { runAdminCli, startOwnRedis } from '../../support/admin-replica.ts';
 import { describeWithReleased } from '../../support/programs.ts';
 import { formatRequest } from '../../support/replica-pair.ts';
 import { disposeAfterTest } from '../../support/runner/closing.ts';
@@ -35,6 +35,8 @@ test('clients get their limits from the healthy replicas, and no slot stays take
   expect((await send(healthy, 'pool=a')).status).toBe(429);
 
   await expect.poll(listHealth).toEqual(['NOT_SERVING', 'SERVING', 'SERVING']);
+  const status = await runAdminCli({ ADMIN_PORT: lone.adminPort }, ['status']);
+  expect(status.join('\n')).toContain('Redis works, but not for');
   const countAllowed = async (text: string, times: number): Promise<number> => {
     let allowed = 0;
     for (let index = 0; index < times; index += 1)
