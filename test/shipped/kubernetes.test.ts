@@ -272,9 +272,10 @@ describe('the kustomize base', () => {
       ...pod,
       containers: pod['containers'].map((container: Manifest) => ({
         ...container,
-        env: container['env'].toSorted((a: Manifest, b: Manifest) =>
-          a['name'] < b['name'] ? -1 : 1,
-        ),
+        // Kustomize takes this variable from a ConfigMap, and same-pods.test.ts compares its value.
+        env: container['env']
+          .filter(({ name }: Manifest) => name !== 'REPLICAS_DNS_NAME')
+          .toSorted((a: Manifest, b: Manifest) => (a['name'] < b['name'] ? -1 : 1)),
       })),
       volumes: [],
       topologySpreadConstraints: [],

@@ -12,6 +12,8 @@ import { findWorkload, type Role, resolveEnv, resolveFiles } from './rendered-po
 const OVERRIDES = {
   HOST: '127.0.0.1',
   GRPC_HOST: '127.0.0.1',
+  // Only a cluster's DNS has the headless Service.
+  REPLICAS_DNS_NAME: '',
   // The defaults are too short for a machine that is busy with other tests.
   REDIS_TIMEOUT: '5s',
   QUOTA_TIMEOUT: '1s',
