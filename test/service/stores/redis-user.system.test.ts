@@ -85,7 +85,7 @@ async function expectFailover({ env, servers, failOver }: Deployment): Promise<v
   // The first replica's connection may still lead to a former primary, which has none of these hits.
   const [, , row] = await until(
     () => first.weir('counter', 'get', 'shop', 'customer=acme'),
-    ([code, , counts = '']) => code === 0 && !/\/year +0 /.test(counts),
+    ([code, , counts = '']) => code === 0 && !/\/year +0\b/.test(counts),
     FAILOVER_MS_MAX,
   );
   expect(row).toMatch(/^yearly +1000\/year +20 /);
