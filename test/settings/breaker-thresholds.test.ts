@@ -15,11 +15,20 @@ function read(changed: Record<string, string>) {
 describe('breaker thresholds', () => {
   it('default to BREAKER_DEFAULTS, except those derived from the timeout', () => {
     const { breakers, problems } = read({});
-    const { bucketCount, rampFloor, rampAggression, stableMs, ...settable } = BREAKER_DEFAULTS;
+    const { bucketCount, rampFloor, rampAggression, stableMs, stallMs, ...settable } =
+      BREAKER_DEFAULTS;
     const { slowMs, probeTimeoutMs, ...expected } = settable;
     expect(problems).toEqual([]);
     expect(breakers).toEqual({ check: expected, refund: expected, peek: expected });
-    const others = [bucketCount, rampFloor, rampAggression, stableMs, slowMs, probeTimeoutMs];
+    const others = [
+      bucketCount,
+      rampFloor,
+      rampAggression,
+      stableMs,
+      stallMs,
+      slowMs,
+      probeTimeoutMs,
+    ];
     expect(others).not.toContain(undefined);
   });
 

@@ -68,6 +68,10 @@ export class Breaker {
   /** When `#consecutiveFailures` last increased. */
   #lastFailureAt: MonotonicMs = -Infinity;
   #lastWaitMs: DurationMs = 0;
+  /** When the current or the last outage began. Infinity before the first. */
+  #outageSince: MonotonicMs = Infinity;
+  /** The duration of the current or the last ramp. */
+  #rampMs: DurationMs = 0;
 
   constructor(
     options: BreakerOptions,
@@ -94,6 +98,13 @@ export class Breaker {
     if (!this.#allows(now, random, isCritical)) return null;
     if (this.#state.kind === 'half-open') this.#startProbe(this.#state, now);
     return { epoch: this.#epoch, startedAt: now, isProbe };
+  }
+
+  /** Whether failures have opened the breaker so recently that the store may merely have stalled. */
+  isOpenForStall(now: MonotonicMs): boolean {
+    const state = this.#state;
+    if (state.kind !== 'open' || this.#measureOutage(now) >= this.#options.stallMs) return false;
+    return state.reason === 'failures-in-row' || state.reason === 'failure-ratio';
   }
 
   isSlow({ startedAt }: Permit, now: MonotonicMs): boolean {
@@ -127,7 +138,7 @@ export class Breaker {
     if (state.kind === 'open' && now >= state.until) this.#halfOpen('waited', now);
     else if (state.kind === 'half-open' && now >= state.deadline) {
       this.#open('probe-late', now, random);
-    } else if (state.kind === 'ramping' && now - state.since >= this.#options.rampMs) {
+    } else if (state.kind === 'ramping' && now - state.since >= this.#rampMs) {
       this.#close(now);
     }
   }
@@ -147,8 +158,12 @@ export class Breaker {
   }
 
   #computeRampFraction(elapsed: DurationMs): number {
-    const { rampMs, rampFloor, rampAggression } = this.#options;
-    return Math.max(rampFloor, (elapsed / rampMs) ** (1 / rampAggression));
+    const { rampFloor, rampAggression } = this.#options;
+    return Math.max(rampFloor, (elapsed / this.#rampMs) ** (1 / rampAggression));
+  }
+
+  #measureOutage(now: MonotonicMs): DurationMs {
+    return Math.max(0, now - this.#outageSince);
   }
 
   /** Records the call, and returns the reason to open the breaker or null. */
@@ -192,15 +207,23 @@ export class Breaker {
       const isAnyInFlight = state.started > succeeded;
       const deadline = isAnyInFlight ? now + this.#options.probeTimeoutMs : Infinity;
       this.#state = { ...state, succeeded, deadline };
-    } else if (this.#options.rampMs > 0) {
-      this.#enter({ kind: 'ramping', since: now }, 'probes-succeeded', now);
-    } else this.#close(now);
+    } else this.#startRamp(now);
+  }
+
+  #startRamp(now: MonotonicMs): void {
+    const { rampMs, stallMs } = this.#options;
+    const outageMs = this.#measureOutage(now);
+    this.#rampMs = outageMs < stallMs ? Math.min(rampMs, outageMs) : rampMs;
+    if (this.#rampMs > 0) this.#enter({ kind: 'ramping', since: now }, 'probes-succeeded', now);
+    else this.#close(now);
   }
 
   #open(reason: TripReason, now: MonotonicMs, random: number): void {
-    const { backoffBaseMs, backoffMaxMs, stableMs } = this.#options;
+    const { backoffBaseMs, backoffMaxMs, stableMs, stallMs } = this.#options;
     const state = this.#state;
     if (state.kind === 'closed' && now - state.since >= stableMs) this.#lastWaitMs = 0;
+    const isNewOutage = state.kind === 'closed' && now - state.since >= stallMs;
+    this.#outageSince = isNewOutage ? now : Math.min(this.#outageSince, now);
     const ceiling = Math.max(backoffBaseMs, 3 * this.#lastWaitMs);
     const wait = Math.min(backoffMaxMs, backoffBaseMs + random * (ceiling - backoffBaseMs));
     this.#lastWaitMs = wait;

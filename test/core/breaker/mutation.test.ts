@@ -22,6 +22,8 @@ const EQUIVALENT: Readonly<Record<string, string>> = {
   'breaker.ts: #epoch = 0;: 0 => 1': 'epochs are only compared for equality',
   'breaker.ts: #epoch = 0;: 0 => -1': 'epochs are only compared for equality',
   'breaker.ts: this.#epoch++;: ++ => --': 'epochs are only compared for equality',
+  'breaker.ts: #rampMs = 0;: 0 => 1': 'every ramp sets it first',
+  'breaker.ts: #rampMs = 0;: 0 => -1': 'every ramp sets it first',
   'breaker.ts: #lastWaitMs = 0;: 0 => -1': '3 × the value is below the base either way',
   "breaker.ts: if (state.kind === 'closed' && now - state.since >= stableMs) this.#lastWaitMs = 0;: 0 => -1":
     '3 × the value is below the base either way',

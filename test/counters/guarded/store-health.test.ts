@@ -85,6 +85,7 @@ test.each([
   let wasStalled = false;
   const store = createStore(inner, { wasStalledSince: () => wasStalled });
   await tripBreaker(store, inner);
+  clock += 1000;
   inner.setFailure(null);
   for (let probes = 0; probes < 3; probes += 1) await sendGroups(store, [group({ key: 'k' })]);
   expect(store.getBreakerState('check').kind).toBe('ramping');

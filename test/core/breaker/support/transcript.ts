@@ -19,6 +19,7 @@ export const TRANSCRIPT_OPTIONS: BreakerOptions = {
   backoffMaxMs: 4000,
   stableMs: 10_000,
   rampMs: 1000,
+  stallMs: 0,
 };
 
 /** The real breaker class or a mutant. */
@@ -45,6 +46,7 @@ class Interpreter {
     begin: ([name = '', flag]) => this.#begin(name, flag === 'critical'),
     end: ([name = '', outcome]) => this.#end(name, outcome),
     healthy: () => this.#breaker.reportHealthy(this.#now),
+    stalled: () => this.#output.push(String(this.#breaker.isOpenForStall(this.#now))),
     random: ([random]) => (this.#random = Number(random)),
     state: () => this.#output.push(formatState(this.#breaker.state)),
   };
