@@ -37,27 +37,36 @@ function createFixture(options: Partial<GuardedStoreOptions> = {}) {
   return { inner, guard, send, miss, wait };
 }
 
-test('replays 500 counters at a time, as soon as a request succeeds', () => {
+test('replays 100 counters at a time, as soon as a request succeeds', () => {
   const { inner, send, miss, wait } = createFixture();
-  miss(1001);
+  miss(201);
   expect(wait(10)).toEqual([]);
   inner.failure = null;
   send('other');
   inner.hold();
   send('other');
-  expect(wait(2 * POLL_MS)).toEqual([500]);
+  expect(wait(2 * POLL_MS)).toEqual([100]);
   inner.release();
-  expect([wait(10), vi.getTimerCount()]).toEqual([[500, 1], 0]);
+  expect([wait(10), vi.getTimerCount()]).toEqual([[100, 1], 0]);
+});
+
+test('replays a large ledger in larger calls, of at most 500 counters', () => {
+  const { inner, miss, wait } = createFixture();
+  miss(30_000);
+  inner.failure = null;
+  const sizes = wait(2 * POLL_MS);
+  expect([sizes[0], Math.max(...sizes), sizes.at(-2)]).toEqual([500, 500, 100]);
+  expect(sizes.length).toBeLessThan(150);
 });
 
 test.each([
-  ['token_bucket', [300]],
-  ['sliding_window', [125, 125, 50]],
-] as const)('replays 300 counters of a %s in calls of %j', (algorithm, sizes) => {
+  ['token_bucket', [100, 20]],
+  ['sliding_window', [25, 25, 25, 25, 20]],
+] as const)('replays 120 counters of a %s in calls of %j', (algorithm, sizes) => {
   const { inner, send, wait } = createFixture();
   const window = createMeter(algorithm, 10, Unit.HOUR);
   inner.failure = UNAVAILABLE;
-  for (let client = 0; client < 300; client += 1) send(`k${client}`, { window, limit: 10 });
+  for (let client = 0; client < 120; client += 1) send(`k${client}`, { window, limit: 10 });
   inner.failure = null;
   expect(wait(2 * POLL_MS)).toEqual(sizes);
 });
@@ -99,7 +108,7 @@ test('asks about 500 unanswered counters at a time, in turn, and replays them on
   expect([wait(POLL_MS), inner.received[0]?.[0]?.charges[0]?.key]).toEqual([[500], 'k500']);
   inner.failure = null;
   outcome.resolve('not-applied');
-  expect(wait(10)).toEqual([500, 1]);
+  expect(wait(10)).toEqual([100, 100, 100, 100, 100, 1]);
 });
 
 test.each([
