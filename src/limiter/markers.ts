@@ -3,7 +3,7 @@
  * ordinary counter, so it works in every store and on every Redis topology, and it expires with its window. A charge of
  * 1 hit sets a marker, and a charge of 0 hits reads it.
  */
-import { type Limit, NO_LIMIT } from '../core/rules/limit.ts';
+import { createLimit, type Limit, NO_LIMIT } from '../core/rules/limit.ts';
 import type { MonotonicMs } from '../core/time.ts';
 import { Check } from '../core/verdict/check.ts';
 import { type ChargeGroup, ChargePolicy, type StoreFailure } from './counter-store.ts';
@@ -11,7 +11,7 @@ import { type ChargeGroup, ChargePolicy, type StoreFailure } from './counter-sto
 export function createMarkerLimit(
   fields: Pick<Limit, 'capacity' | 'window'> & Partial<Pick<Limit, 'failureMode'>>,
 ): Limit {
-  return Object.freeze({ ...NO_LIMIT, ...fields });
+  return createLimit({ ...NO_LIMIT, ...fields });
 }
 
 export function createMarkerCharge(

@@ -1,6 +1,7 @@
 /** Checks the V8 compiler tuning in child processes, which compile synchronously so that only call counts matter. */
 // @module-tag slow
 import { spawnSync } from 'node:child_process';
+import { getPriority } from 'node:os';
 import { expect, test } from 'vitest';
 
 const V8_FLAGS = new URL('../../src/runtime/v8-flags.ts', import.meta.url);
@@ -94,3 +95,22 @@ console.log(%ActiveTierIsTurbofan(read));
   expect(runProgram(program)).toBe('false');
   expect(runProgram(TUNE + program)).toBe('true');
 });
+
+test.runIf(process.platform === 'linux')(
+  "lowers the priority of only V8's threads, and only once",
+  () => {
+    const program = `const { lowerBackgroundPriority } = await import('${V8_FLAGS.href}');
+const { readdirSync, readFileSync } = await import('node:fs');
+const { getPriority } = await import('node:os');
+lowerBackgroundPriority();
+lowerBackgroundPriority();
+const threads = readdirSync('/proc/self/task').map((id) => [
+  readFileSync(\`/proc/self/task/\${id}/comm\`, 'utf8').includes('V8Worker'),
+  getPriority(Number(id)),
+].join());
+console.log([...new Set(threads)].sort().join(' '));`;
+    expect(runProgram(program)).toBe(
+      `false,${getPriority()} true,${Math.min(19, getPriority() + 6)}`,
+    );
+  },
+);

@@ -1,6 +1,6 @@
 /**
  * The counting parameters of a rule. Every charge of the rule refers to one frozen `Limit`. A new field therefore
- * reaches every store, even if a decorator copies the charge. To change a limit, copy it with a spread.
+ * reaches every store, even if a decorator copies the charge. Every limit comes from `createLimit`.
  */
 import type { DurationMs } from '../time.ts';
 import type { FailureMode } from '../verdict/failure-mode.ts';
@@ -48,8 +48,17 @@ export function findCapacityProblem(limit: Limit, requests: number): string | nu
   return `${requests} exceeds this limit's maximum of ${capacityMax}: only fixed-window limits that are not leased can be larger`;
 }
 
+/**
+ * Gives every limit one layout. When the first charge gets a limit with another, V8 discards all compiled code that
+ * reads charges.
+ */
+export function createLimit(fields: Limit): Limit {
+  const { capacity, window, failureMode, isCritical, isLeased, lockoutMs } = fields;
+  return Object.freeze({ capacity, window, failureMode, isCritical, isLeased, lockoutMs });
+}
+
 /** The limit of a check that is not counted. */
-export const NO_LIMIT: Limit = Object.freeze({
+export const NO_LIMIT: Limit = createLimit({
   capacity: 0,
   window: NO_WINDOW,
   failureMode: 'error',

@@ -3,8 +3,10 @@
  * envoyproxy/ratelimit, the file's `shadow_mode`, `name` and `replaces` are ignored. Windows, `quota_mode`, `on_limit`,
  * `block_for` and the failure mode come from the *counterpart*, the file's limit for the same descriptor.
  */
+
 import { computeNearThreshold, type RuleStats } from '../counting/rule-stats.ts';
 import type { FailureMode } from '../verdict/failure-mode.ts';
+import { createLimit } from './limit.ts';
 import { type LimitOptions, NO_LIMIT_OPTIONS, type OnLimit } from './limits-file.ts';
 import type { Entry, LimitOverride } from './request.ts';
 import type { Rule } from './rule.ts';
@@ -89,7 +91,7 @@ export function createRequestRule(input: RequestRuleInput, settings: RequestRule
     counterpart !== null && hasSameUnit(counterpart, limit) && !counterpart.limit.window.isMetered;
   return {
     requestsPerUnit,
-    limit: Object.freeze({
+    limit: createLimit({
       capacity: requestsPerUnit,
       window: sharesWindow
         ? counterpart.limit.window

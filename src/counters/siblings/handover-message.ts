@@ -2,7 +2,7 @@
  * The text of a handover message, in JSON. A write carries its limit and window, so the receiver needs no rule. A message
  * with neither writes nor a report only asks whether the receiver would take some.
  */
-import { type Limit, NO_LIMIT } from '../../core/rules/limit.ts';
+import { createLimit, type Limit, NO_LIMIT } from '../../core/rules/limit.ts';
 import { isUnit, Unit } from '../../core/rules/unit.ts';
 import { ALGORITHMS, restoreWindow, type WindowDescription } from '../../core/rules/window.ts';
 import { SIBLING_MESSAGE_BYTES_MAX } from '../../core/siblings-route.ts';
@@ -55,11 +55,13 @@ export function restoreEntries(writes: readonly Write[]): ReplayEntry[] {
   const limits = new Map<string, Limit>();
   return writes.map(({ capacity, window, ...entry }) => {
     const offsetMs = window.meter === null ? entry.windowEnd % window.lengthMs : 0;
-    const limit = limits.getOrInsertComputed(JSON.stringify([capacity, window, offsetMs]), () => ({
-      ...NO_LIMIT,
-      capacity,
-      window: restoreWindow(window, offsetMs),
-    }));
+    const limit = limits.getOrInsertComputed(JSON.stringify([capacity, window, offsetMs]), () =>
+      createLimit({
+        ...NO_LIMIT,
+        capacity,
+        window: restoreWindow(window, offsetMs),
+      }),
+    );
     return { ...entry, limit };
   });
 }

@@ -3,6 +3,7 @@
  * cache would keep rejecting the client, and so would the known lockouts and the local fallback in the next outage.
  * No request waits for these reads.
  */
+import { createLimit } from '../../core/rules/limit.ts';
 import type { DurationMs } from '../../core/time.ts';
 import type { CounterStore, RememberedCount, RememberedCounts } from '../counter-store.ts';
 import { createMarkerCharge, MarkerCall } from '../markers.ts';
@@ -75,7 +76,7 @@ export class Rereader {
     const calls = counts.map(({ key, scope = '', limit, onReread }) => {
       const name = { key, scope, suffix: key.slice(scope.length) };
       // A failure mode's reading would say nothing about the stored count.
-      const strictLimit = { ...limit, failureMode: 'error' } as const;
+      const strictLimit = createLimit({ ...limit, failureMode: 'error' });
       const read = createMarkerCharge({ ...name, limit: strictLimit, hits: 0 });
       return Object.assign(new MarkerCall('', [read], 0), { isBackground: true, read, onReread });
     });

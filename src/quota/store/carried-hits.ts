@@ -3,6 +3,7 @@
  * counter to the store (ledger/ownership). The store sees a limit that is lower by that many hits. Nothing is copied
  * between the two, so no crash or retry can count the hits twice.
  */
+import { createLimit } from '../../core/rules/limit.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import { addHits } from '../../counters/count.ts';
 import { CounterStoreDecorator } from '../../counters/counter-store-decorator.ts';
@@ -31,7 +32,7 @@ export class CarriedHitsStore extends CounterStoreDecorator {
       const { key, limit } = charge;
       const carried = roster.getCarriedHits(key, limit.window.unit, this.#now());
       const hits = Math.min(carried, limit.capacity);
-      Object.assign(charge, { limit: { ...limit, capacity: limit.capacity - hits } });
+      Object.assign(charge, { limit: createLimit({ ...limit, capacity: limit.capacity - hits }) });
       return { charge, limit, hits };
     });
     const onComplete = (): void => {

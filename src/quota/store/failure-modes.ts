@@ -10,6 +10,7 @@
  */
 
 import { clamp } from '../../core/clamp.ts';
+import { createLimit } from '../../core/rules/limit.ts';
 import type { MonotonicMs } from '../../core/time.ts';
 import { isOver } from '../../core/verdict/reading.ts';
 import { addHits } from '../../counters/count.ts';
@@ -76,7 +77,7 @@ function decideLocally(
   );
   const localCharges = undecided.map(({ charge }, index) => {
     const copy = copyCharge(charge, isRejected && !charge.isRefund ? 0 : charge.hits);
-    copy.limit = { ...charge.limit, capacity: allowances[index] as number };
+    copy.limit = createLimit({ ...charge.limit, capacity: allowances[index] as number });
     return copy;
   });
   const policy = isAllOrNothing ? ChargePolicy.ALL_OR_NOTHING : ChargePolicy.ALL;
