@@ -22,7 +22,7 @@ export const USAGE_NOTES = {
   estimated_costs:
     'the caller declared some costs to be estimates (weir_cost=estimated), as when a client leaves an LLM stream',
   refunded_rejections:
-    'rejected requests were charged or the client was blocked, so Weir inferred which refunds were for rejected requests. Unless it was blocked, set charge: all_or_nothing',
+    'Weir inferred which refunds were for rejected requests, and did not deduct them. If your gateway refunds only served requests, set charge: all_or_nothing',
   late_refund:
     'a refund exceeded the count of its period, so Weir inferred which period it was for',
   limit_changed:

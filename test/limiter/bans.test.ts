@@ -48,7 +48,7 @@ describe('a limit of 0', () => {
       'quota=a rejected, quota=a;spare=a, quota=a;spare=a rejected',
     'lets independent limits count': 'ban=a;site=a rejected, count site=a 1',
     'stops the other charges if they depend on it':
-      'with stop-when-over, ban=a;site=a@3 rejected, kept=a;site=a rejected, count site=a 0, count kept=a 1',
+      'with stop-when-over, ban=a;site=a@3 rejected, kept=a;site=a rejected, count site=a 0, count kept=a 0',
     'stops them in an outage too': `${ATOMIC}, down, keptOpen=a;site=a x2 rejected, site=a x2`,
     'with keep_periods meters reservations and their refunds': `+22h, metered=a@4000 x3, metered=a@-3200 x3,
       count metered=a 2400, usage allowed=12000 refunded=9600 excess=9600`,
@@ -98,5 +98,11 @@ describe("a blocked client's refund", () => {
   ])('%s leaves the right bill', async (_, billed, steps, hits) => {
     const fleet = runScenario(FILE, `busy=a;user=a@20000;team=a@20000, ${BLOCK}, ${steps}`);
     expect(await fleet.recorders[0]?.credit(fleet.read(billed)[0] as Check, 0)).toBe(hits);
+  });
+
+  test('lowers the bill in full with charge: all_or_nothing, where only served requests are refunded', async () => {
+    const steps = `with charge: all_or_nothing, user=a x20, ${BLOCK}, user=a x10 rejected, user=a@-1 x5`;
+    const fleet = runScenario(FILE, steps);
+    expect(await fleet.recorders[0]?.credit(fleet.read('user=a')[0] as Check, 0)).toBe(15);
   });
 });

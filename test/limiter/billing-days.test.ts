@@ -58,16 +58,16 @@ test.each(['memory', 'Redis'])(
     expect(await ask('pair=a', 1)).toEqual([200]);
     expect(await metrics()).toContain('weir_limit_start_missing_total{domain="ai"} 4');
     expect(await explain('customer=acme,billing_day=5', 'ai')).toContain('starts on: 5');
-    expect(await explain('customer=acme,billing_day=5', 'ai')).toContain('count: 3, used up');
+    expect(await explain('customer=acme,billing_day=5', 'ai')).toContain('count: 2, used up');
     expect(await explain('customer=acme,billing_day=x', 'ai')).toContain(
       "starts on: 1 (the default day), because 'billing_day' is missing or is not a valid day",
     );
     const lines = await weir('counter', 'get', 'ai', 'customer=acme,billing_day=6');
-    expect(lines.at(-1)).toMatch(/^customer +2\/month +3 /);
+    expect(lines.at(-1)).toMatch(/^customer +2\/month +2 /);
     // Without the day, a lookup or reset finds the counter that is in use.
     await ask('customer=bits,billing_day=6', 3);
     expect(await explain('customer=bits', 'ai')).toMatch(
-      /count: 3, used up.*billing day: 6, inferred/s,
+      /count: 2, used up.*billing day: 6, inferred/s,
     );
     await ask('pair=b,billing_day=2024-02-29', 2);
     expect(await explain('pair=b', 'ai')).toMatch(/: 2, .*: 2, .*billing day: 02-29, inferred/s);
@@ -80,7 +80,7 @@ test.each(['memory', 'Redis'])(
     expect(await ask('customer=bits,billing_day=6', 1)).toEqual([200]);
     // An override applies to a customer for every billing day.
     await weir('override', 'set', 'ai', 'customer=acme', '--limit', '5', ...REASON);
-    expect(await ask('customer=acme,billing_day=6', 3)).toEqual([200, 200, 429]);
+    expect(await ask('customer=acme,billing_day=6', 4)).toEqual([200, 200, 200, 429]);
     expect(await ask('customer=acme', 1)).toEqual([200]);
   },
 );

@@ -7,7 +7,8 @@ import { createWorld } from './world.ts';
 
 const DAILY = 'unit: day, requests_per_unit: 2';
 const FILE = `descriptors:
-  - { key: user, rate_limit: { ${DAILY}, plans: { pro: 4 } } }
+  - { key: user, charge: all, rate_limit: { ${DAILY}, plans: { pro: 4 } } }
+  - { key: paid, rate_limit: { ${DAILY}, plans: { pro: 4 } } }
   - { key: trial, shadow_mode: true, rate_limit: { ${DAILY} } }
   - { key: quota, quota_mode: true, rate_limit: { ${DAILY} } }
   - { key: locked, rate_limit: { ${DAILY}, block_for: 2d } }
@@ -56,6 +57,11 @@ test.each<[string, string, string, Baseline?]>([
     'user=a@3 rejected, user=a x2 rejected',
     'rejected=3 newlyRejected=2 quota=2 histogram=0,0,0,1,1,1 rejections=3,2,0,1',
     createBaseline(4),
+  ],
+  [
+    'the rejections of a paid limit as uncounted',
+    'paid=a@2, paid=a x2 rejected',
+    'allowed=1 rejected=2 quota=2 histogram=0,0,1 capped=2@2 rejections=2,0,0',
   ],
   [
     'no comparison with the baseline of another limit',

@@ -3,6 +3,8 @@
 import { createInvalidError } from '../../core/operation-error.ts';
 import { formatStartDay } from '../../core/rules/start-day.ts';
 import type { Check } from '../../core/verdict/check.ts';
+import { COUNT_MAX } from '../../limiter/counter-store.ts';
+import { createReturnedHitsCharge, isPaidCheck } from '../../limiter/paid-quota.ts';
 import { wallNow } from '../../runtime/clocks.ts';
 import type { CounterChange, CounterReading, CounterSelection } from '../replica/replica.ts';
 import type { DayInUse } from './billing-days.ts';
@@ -75,6 +77,9 @@ async function creditCounter(
   // Even an empty counter is announced, because a replica may remember a count from before a refund.
   const [untilMs, { lengthMs }] = [wallNow() + Math.ceil(current.resetMs), check.limit.window];
   const reading = { ...current, creditedCounter: { key: check.key, untilMs, lengthMs } };
+  // Earlier rejections must not cancel the refunds of the requests that the credit lets in.
+  if (isPaidCheck(check))
+    await chargeCheck(createReturnedHitsCharge(check, -COUNT_MAX, sources), sources.store);
   if (reading.before === 0) return reading;
   check.hits = Math.min(hits, reading.before);
   check.isRefund = true;

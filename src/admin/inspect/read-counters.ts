@@ -20,6 +20,7 @@ import type { ActiveOverrides } from '../../customers/overrides/active-overrides
 import { findPeriodEnd } from '../../customers/records/resolve-span.ts';
 import type { Limiter } from '../../limiter/limiter.ts';
 import { isShadowLockout } from '../../limiter/lockouts/lockout-marker.ts';
+import { isPaidLimit } from '../../limiter/paid-quota.ts';
 import type { RequestLimitLog } from '../../limiter/request-limits.ts';
 import { RULES_MISSING, type RuleSource } from '../../limiter/rule-source.ts';
 import type { UsageRecorder } from '../../limiter/usage/usage-recorder.ts';
@@ -231,7 +232,8 @@ export async function readCount(check: Check, sources: CounterSources): Promise<
   const error = await chargeCheck(check, sources.store);
   if (error !== null) return { ...emptyReading, error };
   const { after: before, resetMs } = check;
-  const suggestedLimit = suggestLimit(rule, before, limitFields.rejectedHits === 'possible');
+  const keepsRetries = limitFields.rejectedHits === 'possible' && !isPaidLimit(rule);
+  const suggestedLimit = suggestLimit(rule, before, keepsRetries);
   return { ...limitFields, suggestedLimit, before, after: before, resetMs, error: null };
 }
 

@@ -175,6 +175,11 @@ export class OverLimitCache implements RememberedCounts {
     if (this.#findShard(key).delete(key)) this.#bytes -= estimateEntryBytes(key);
   }
 
+  /** Forgets the counter if it was cached under a limit of another size. */
+  forgetOtherSize({ key, limit }: RememberedCount): void {
+    if (this.#findShard(key).get(key)?.limit.capacity !== limit.capacity) this.forget(key);
+  }
+
   #findShard(key: string): Shard {
     const shards = this.#shards;
     return shards[shards.length === 1 ? 0 : hashClient(key, 0) % shards.length] as Shard;

@@ -37,11 +37,14 @@ test.each([
   expect(await allowed('user=ann', 1)).toBe(1);
 });
 
-test('a flood of retries earns little extra room in the suggestion', async () => {
-  const { allowed, console } = await startOperator(define(`key: user, ${daily()}`));
+test.each([
+  ['little extra room', 'rate_limit: { unit: day, requests_per_unit: 5 }', '5060/day'],
+  ['a paid limit no extra room', daily(), '5005/day'],
+])('a flood of retries earns %s in the suggestion', async (_, limit, suggestion) => {
+  const { allowed, console } = await startOperator(define(`key: user, ${limit}`));
   await allowed('user=ann@5000', 1);
   const { counters } = await console('GetCounters', { target: toTarget('user=ann') });
-  expect(counters[0]?.['suggestedLimit']).toBe('5060/day');
+  expect(counters[0]?.['suggestedLimit']).toBe(suggestion);
 });
 
 test('the wait ignores a limit that has one hit left, because a rejection does not charge it', async () => {

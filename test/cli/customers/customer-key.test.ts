@@ -112,7 +112,7 @@ test('a longer record wins for the fields that it sets, and an unnamed limit is 
   for (const descriptor of ['customer=ann', SMALL, 'customer=ann,model=large', SEARCH])
     counts.push(await countAllowed(shop, 25, descriptor));
   expect(counts).toEqual([7, 3, 20, 9]);
-  expect(await shop.get(SMALL)).toMatchObject({ counters: [{ billingDay: '15', used: 25 }] });
+  expect(await shop.get(SMALL)).toMatchObject({ counters: [{ billingDay: '15', used: 3 }] });
   await shop.run(`override set shop ${SMALL} --scale 2 --reason r`);
   expect(await shop.run('customer get shop customer=ann')).toEqual(
     expect.arrayContaining([
@@ -211,12 +211,10 @@ test('an upgrade after rejected retries is usable at once', {
 }, async () => {
   const shop = await start(WITH_KEY);
   expect(await countAllowed(shop, 60, 'customer=ann')).toBe(10);
-  expect(await shop.change('set shop customer=ann --plan pro')).toContain(
-    'monthly: 50 rejected hits no longer count',
-  );
+  await shop.change('set shop customer=ann --plan pro');
   expect(await countAllowed(shop, 30, 'customer=ann')).toBe(20);
   expect((await shop.change('set shop customer=ann --limit 15 --dry-run')).join('\n')).toMatch(
-    /customer=ann is still rejected for .* by the limit monthly \(15\/month for this customer\), with 40 used$/m,
+    /customer=ann is still rejected for .* by the limit monthly \(15\/month for this customer\), with 30 used$/m,
   );
 });
 

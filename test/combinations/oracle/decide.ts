@@ -3,6 +3,7 @@ import type { Settings } from '../inputs.ts';
 import { addHits, type Counter, EMPTY, mayHaveExpired, readCount, removeHits } from './counters.ts';
 import type { Limit } from './limits.ts';
 import { applyLockouts, type Lockout, type LockoutCheck, planLockouts } from './lockouts.ts';
+import { isFlooded, isPaid, returnHits, takeReturned } from './paid.ts';
 import {
   type Check,
   isAsking,
@@ -58,16 +59,13 @@ export function decide(context: DecideContext, plan: Plan, counters: Counters): 
     ? plan.checks.filter((check) => check.appliesWithoutKey)
     : plan.checks;
   const next = new Map(counters);
-  const readings =
+  const charged =
     operator.mode === null
-      ? applyLockouts(
-          context,
-          chargeAll(context, plan.policy, planLockouts(context, plan, checks, counters), counters),
-          next,
-        )
+      ? chargeAndLockOut(context, plan, checks, next)
       : checks.map((check) => readForced(check, context));
-  const isRejected = !settings.SHADOW_MODE && (isKeyMissing || exceedsLimits(readings, settings));
-  if (operator.mode !== null) return { readings, counters, isRejected, slots: [] };
+  const isRejected = !settings.SHADOW_MODE && (isKeyMissing || exceedsLimits(charged, settings));
+  if (operator.mode !== null) return { readings: charged, counters, isRejected, slots: [] };
+  const readings = isRejected ? returnHits(context, plan, charged, next) : charged;
   const slots: string[] = [];
   for (const { limit, counter, count, countBefore } of readings) {
     const tookSlot = limit.kind === 'concurrent' && count > countBefore;
@@ -76,6 +74,22 @@ export function decide(context: DecideContext, plan: Plan, counters: Counters): 
     next.set(limit.counterId, isFreed ? removeHits(counter, limit, 1, now, now) : counter);
   }
   return { readings, counters: next, isRejected, slots };
+}
+
+/** Changes the lockouts and returned hits in `counters`, but not the limits' own counters. */
+function chargeAndLockOut(
+  context: DecideContext,
+  plan: Plan,
+  checks: readonly Check[],
+  counters: Map<string, Counter>,
+): Reading[] {
+  const readings = chargeAll(
+    context,
+    plan.policy,
+    planLockouts(context, plan, checks, counters),
+    counters,
+  );
+  return applyLockouts(context, readings, counters, isFlooded(context, plan, readings, counters));
 }
 
 /** An open or closed domain does not use Redis, so a replica may not know that a cost is a payment and needs no slot. */
@@ -103,7 +117,7 @@ function chargeAll(
   context: DecideContext,
   policy: Plan['policy'],
   checks: readonly LockoutCheck[],
-  counters: Counters,
+  counters: Map<string, Counter>,
 ): Reading[] {
   const { settings, now, choose } = context;
   const isAtomic = policy === 'all_or_nothing';
@@ -152,7 +166,7 @@ function chargeAll(
   return before.map((reading) => {
     const { action, limit, hits, count, isOver, isCached } = reading;
     if (isCached || reading.withheld) return reading;
-    if (action === 'refund') return applyRefund(context, reading);
+    if (action === 'refund') return applyRefund(context, reading, isAtomic ? null : counters);
     const isFixed = limit.kind === 'fixed_window';
     if (action === 'payment') return applyHits(reading, now);
     // The other limits of a blocked call are only read, so they report whether they are already over.
@@ -194,7 +208,8 @@ export function isKnownOver({ isCached, withheld, runningUntil, action }: Readin
 export function hitsToFit(check: Check, isAtomic: boolean): number {
   const { action, hits, askedHits = hits, limit, declared } = check;
   if (declared === 'reported') return hits;
-  const needsRoom = action === 'check' && (isAtomic || limit.kind !== 'fixed_window');
+  const needsRoom =
+    action === 'check' && (isAtomic || limit.kind !== 'fixed_window' || isPaid(limit));
   return Math.max(askedHits, needsRoom ? 1 : 0);
 }
 
@@ -216,7 +231,9 @@ function mayBeCached({ cache }: DecideContext, policy: Plan['policy'], check: Ch
   if (action === 'payment' && check.declared === 'reported') return false;
   if (policy !== 'independent' && limit.chargesAll && hits > 0) return false;
   const count = cache.exhaustedCount(limit);
-  return count >= 0 && count + (policy === 'all_or_nothing' ? hits : 0) > limit.capacity;
+  return (
+    count >= 0 && count + (policy === 'all_or_nothing' || isPaid(limit) ? hits : 0) > limit.capacity
+  );
 }
 
 function applyHits(reading: Reading, now: number): Reading {
@@ -225,10 +242,17 @@ function applyHits(reading: Reading, now: number): Reading {
   return { ...reading, counter, count: readCount(counter, limit, now) };
 }
 
-function applyRefund({ cache, choose, now }: DecideContext, reading: Reading): Reading {
+/** `returned` is null if the refund ignores returned hits. */
+function applyRefund(
+  { cache, choose, now }: DecideContext,
+  reading: Reading,
+  returned: Map<string, Counter> | null,
+): Reading {
   const { limit, hits, takenAt } = reading;
-  const canceled = choose(Math.min(hits, cache.uncountedHits(limit)) + 1);
-  const counter = removeHits(reading.counter, limit, hits - canceled, now, takenAt);
+  const uncanceled = hits - choose(Math.min(hits, cache.uncountedHits(limit)) + 1);
+  const taken =
+    returned !== null && isPaid(limit) ? takeReturned(returned, limit, uncanceled, now) : 0;
+  const counter = removeHits(reading.counter, limit, uncanceled - taken, now, takenAt);
   return { ...reading, counter, count: readCount(counter, limit, now) };
 }
 

@@ -38,6 +38,7 @@ export interface Limit {
   readonly counted: string;
   /** The name by which `weir usage` selects the limit. Null without `keep_periods`. */
   readonly usageName: string | null;
+  readonly hasPlans?: boolean;
   readonly kind: 'fixed_window' | 'sliding_window' | 'token_bucket' | 'concurrent';
   /** Null for a concurrency limit. */
   readonly unit: Unit | null;
@@ -275,6 +276,7 @@ function listLimits(
       topUp: sumTopUps(records, names[index]),
       override: null,
       hasBillingDay: source.starts_on !== undefined,
+      hasPlans: source.plans !== undefined,
       usageName: source.keep_periods ? formatOverrideName(names[index] ?? '', path) : null,
       hasOwnKeys: Object.keys(source).some((key) => !REFERENCE_KEYS.includes(key)),
     };

@@ -95,6 +95,7 @@ export function applyLockouts<T extends LockoutCheck & Counts>(
   context: PlanContext,
   readings: readonly T[],
   counters: Map<string, Counter>,
+  mustWait: (limit: Limit) => boolean,
 ): (T & { readonly lockout?: Lockout })[] {
   const { settings, now } = context;
   const isLockedOut = isCallLockedOut(readings, settings);
@@ -105,7 +106,7 @@ export function applyLockouts<T extends LockoutCheck & Counts>(
       readings.some((other) => isPayment(other) && other.limit.counterId === limit.counterId);
     const isRejection = isOver && limit.capacity > 0 && !isPayment(reading) && !isReport;
     const starts = canBeLockedOut === true && isRejection && !isLockedOut && !isAsking(reading);
-    const isApplied = runningUntil !== undefined || starts;
+    const isApplied = runningUntil !== undefined || (starts && !mustWait(limit));
     if (!isApplied && !usesUpLimit(reading)) return reading;
     const endsAt = findLockoutEnd(context, counters, limit) ?? now + limit.lockoutMs;
     counters.set(getLockoutId(limit, settings), { hits: [[endsAt, 1]] });

@@ -25,6 +25,7 @@ import { EMPTY, readCount, removeHits } from './counters.ts';
 import { type Choose, type Counters, decide, type Outcome, readCounter } from './decide.ts';
 import { type Match, Matcher } from './limits.ts';
 import { findLockoutEnd, getLockoutId } from './lockouts.ts';
+import { isPaid, takeReturned } from './paid.ts';
 import { type Plan, type PlanContext, planCall } from './plan.ts';
 import { buildResponse } from './response.ts';
 import { UsageModel } from './usage.ts';
@@ -202,6 +203,7 @@ export class Oracle {
         const counter = readCounter(state, limit, this.#context.now, choose);
         const credited = Math.min(hits, readCount(counter, limit, this.#context.now));
         next.set(limit.counterId, removeHits(counter, limit, credited, this.#context.now));
+        if (isPaid(limit)) takeReturned(next, limit, Infinity, this.#context.now);
         if (hits === Infinity && limit.lockoutMs > 0)
           next.set(getLockoutId(limit, this.#context.settings), EMPTY);
         if (credited > 0) for (const cache of this.#caches) cache.credit(limit);

@@ -43,7 +43,7 @@ function defineListingTests(faketime?: string): void {
     await send('customer=bits,billing_day=31', 2);
     await flush();
     expect(await listCsv('monthly')).toEqual([
-      'customer=acme,2028-02-14T23:00:00Z,2028-03-14T23:00:00Z,5,3,2,3,',
+      'customer=acme,2028-02-14T23:00:00Z,2028-03-14T23:00:00Z,3,3,2,3,',
       'customer=bits,2028-02-28T23:00:00Z,2028-03-30T22:00:00Z,2,2,0,3,',
     ]);
     expect(await listCsv('monthly', 'previous')).toEqual(february.slice(1));
@@ -211,7 +211,8 @@ customer_key: user
     for (const descriptor of ['customer=acme', 'customer=acme', 'user=ann']) await send(descriptor);
     await flush();
     expect(omitPeriods([...(await listCsv('customer')), ...(await listCsv('user'))])).toEqual([
-      'customer=acme,2,1,1,1,',
+      // Only a window of over a minute returns the rejected hit.
+      `customer=acme,${seconds === 1 ? 2 : 1},1,1,1,`,
       expect.stringContaining('note not_durable'),
       'user=ann,1,,,5,',
     ]);
