@@ -5,6 +5,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { UpdateCustomerRequestSchema } from '../../src/gen/weir/admin/v1/customer_pb.ts';
 import { CHANGE_TOKEN, createActions } from '../integration/console-fixture.ts';
+import { auditWidths } from '../support/console-page.ts';
 import { describeWithChromium } from '../support/programs.ts';
 import { until } from '../support/waiting.ts';
 import { createClientActions } from './client-page.ts';
@@ -28,8 +29,6 @@ const IS_FOCUS_VISIBLE = `(() => {
   const top = document.elementFromPoint(x + width / 2, y + Math.min(height, 40) / 2);
   return focused !== document.body && focused.contains(top) && getComputedStyle(focused).outlineStyle !== 'none';
 })()`;
-const FIND_WIDE_TABLES = `[...document.querySelectorAll('.card table')]
-  .filter((table) => table.offsetWidth > table.closest('.card').offsetWidth).length`;
 
 const resources = new AsyncDisposableStack();
 let site: LargeDeployment;
@@ -368,8 +367,9 @@ function testScreens(): void {
     await page.keyboard.press('Escape');
   });
 
-  test('every view fits a phone, where three notices leave room for the page', async () => {
+  test('every view fits each width, and three notices leave room for the page on a phone', async () => {
     for (const limit of ['cart', 'items']) await site.weir(`override set gw ${limit} --scale 2`);
+    await site.fillRows();
     await page.setViewportSize(PHONE);
     await page.emulateMedia({ colorScheme: 'dark' });
     await page.reload();
@@ -377,7 +377,7 @@ function testScreens(): void {
     for (const [route, text] of VIEWS) {
       await open(route);
       await see(text, page.locator('.view'));
-      expect(await page.evaluate(FIND_WIDE_TABLES), route).toBe(0);
+      expect(await auditWidths(page), route).toEqual([]);
       expect((await page.locator('h1').boundingBox())?.y, route).toBeLessThan(PHONE.height / 2);
       await audit();
     }

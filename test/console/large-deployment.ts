@@ -96,7 +96,13 @@ export async function startLargeDeployment(resources: AsyncDisposableStack, chro
   await page.getByRole('navigation').waitFor();
   // The console's first call has no token, which Chromium logs as an error.
   expect(problems.splice(0)).toEqual([expect.stringContaining('401')]);
-  return { ...started, sentinel, weir, writeTable };
+  /** Gives the rows of one customer all of their controls. */
+  const fillRows = async (): Promise<void> => {
+    await weir('customer set shop customer=c31 --limit monthly=+5 --until period-end');
+    await weir('override set shop customer=c31 --limit burst=10');
+    await second.check('shop', { customer: 'c31' }, 10);
+  };
+  return { ...started, sentinel, weir, writeTable, fillRows };
 }
 
 export type LargeDeployment = Awaited<ReturnType<typeof startLargeDeployment>>;
@@ -107,7 +113,8 @@ export const VIEWS = [
   ['limits?domain=shop', 'monthly'],
   ['customers?domain=shop', 'Page 1'],
   ['customers?domain=shop&search=org_', 'org_'],
-  [`customer?domain=shop&descriptor=customer%3D${LONG_ID}`, 'Allowed'],
+  [`customer?domain=shop&descriptor=customer%3D${LONG_ID}`, 'Scheduled'],
+  ['customer?domain=shop&descriptor=customer%3Dc31', 'Forgive hits'],
   ['usage?domain=shop', ', read at'],
   ['live', 'Up to 20 decisions'],
   ['overrides', 'Expires in'],

@@ -1,13 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { GATEWAY_FILES, ROUTES } from '../admin/api/gateway-limits.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
-import { launchBrowser, openPage } from '../support/console-page.ts';
+import { auditWidths, launchBrowser, openPage } from '../support/console-page.ts';
 import { describeWithChromium } from '../support/programs.ts';
 import { formatRequest } from '../support/replica-pair.ts';
-
-const FIND_WIDE_TABLES = `[...document.querySelectorAll('.card table')]
-  .filter((table) => table.offsetWidth > table.closest('.card').offsetWidth)
-  .map((table) => table.innerText)`;
 
 describeWithChromium('the console', (chromiumPath) => {
   test("fits a client's page with Envoy Gateway's names", async () => {
@@ -26,9 +22,6 @@ describeWithChromium('the console', (chromiumPath) => {
 
     const lines = (await page.innerText('main')).split('\n');
     expect(lines.filter((line) => line.split(ROUTES.search).length > 2)).toEqual([]);
-    for (const width of [1440, 390]) {
-      await page.setViewportSize({ width, height: 900 });
-      expect(await page.evaluate(FIND_WIDE_TABLES), `at ${width} px`).toEqual([]);
-    }
+    expect(await auditWidths(page)).toEqual([]);
   });
 });

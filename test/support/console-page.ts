@@ -6,6 +6,30 @@ const ARGS = ['--no-sandbox', '--disable-gpu', '--no-first-run', '--disable-back
 /** This only ends hung tests. */
 const ACTION_MS_MAX = 60_000;
 
+/** Lists each word of a control that is split between lines, or lies outside the control. A hyphen may end a line. */
+const FIND_BROKEN_WORDS = `[...document.querySelectorAll('button, summary, nav a, a.health')].flatMap((control) => {
+  const box = control.getBoundingClientRect();
+  const isOutside = ({ left, right, top, bottom }) =>
+    Math.max(box.left - left, right - box.right, box.top - top, bottom - box.bottom) > 1;
+  const texts = document.createTreeWalker(control, NodeFilter.SHOW_TEXT);
+  const broken = [];
+  while (texts.nextNode())
+    for (const { 0: word, index } of texts.currentNode.data.matchAll(/[^\\s-]+/g)) {
+      const range = new Range();
+      range.setStart(texts.currentNode, index);
+      range.setEnd(texts.currentNode, index + word.length);
+      const parts = [...range.getClientRects()];
+      if (parts.some((part) => part.top !== parts[0].top || isOutside(part)))
+        broken.push(\`at \${innerWidth} px, '\${word}' does not fit in '\${control.textContent}'\`);
+    }
+  return broken;
+})`;
+const FIND_WIDE_TABLES = `[...document.querySelectorAll('.card table')]
+  .filter((table) => table.offsetWidth > table.closest('.card').offsetWidth)
+  .map((table) => \`at \${innerWidth} px, a table is wider than its card: \${table.innerText}\`)`;
+/** A laptop, the narrowest width that has the sidebar, a tablet and a phone. */
+const WIDTHS = [1280, 861, 768, 390];
+
 export function launchBrowser(executablePath: string): Promise<Browser> {
   return chromium.launch({ executablePath, args: ARGS });
 }
@@ -25,19 +49,35 @@ export async function openPage(browser: Browser): Promise<{ page: Page; problems
   return { page, problems };
 }
 
-/** Returns axe's violations, and a line if the page scrolls sideways. */
+async function findLayoutFaults(page: Page): Promise<string[]> {
+  const { overflow, faults } = await page.evaluate<{ overflow: number; faults: string[] }>(
+    `({
+      overflow: document.documentElement.scrollWidth - innerWidth,
+      faults: [...${FIND_BROKEN_WORDS}, ...${FIND_WIDE_TABLES}],
+    })`,
+  );
+  return overflow > 0 ? [...faults, `the page is ${overflow} px too wide`] : faults;
+}
+
+/** Returns what does not fit at any of the usual widths, and restores the page's size. */
+export async function auditWidths(page: Page): Promise<string[]> {
+  const size = page.viewportSize() as { width: number; height: number };
+  const faults: string[] = [];
+  for (const width of WIDTHS) {
+    await page.setViewportSize({ ...size, width });
+    faults.push(...(await findLayoutFaults(page)));
+  }
+  await page.setViewportSize(size);
+  return faults;
+}
+
+/** Returns axe's violations, and what does not fit at the present width. */
 export async function auditPage(page: Page): Promise<string[]> {
   // The debugging protocol is not subject to the content security policy.
   if (await page.evaluate('window.axe === undefined')) await page.evaluate(axe.source);
-  const { violations, overflow } = await page.evaluate<{
-    violations: axe.Result[];
-    overflow: number;
-  }>(
-    `axe.run({ resultTypes: ['violations'] }).then(({ violations }) => ({
-      violations,
-      overflow: document.documentElement.scrollWidth - innerWidth,
-    }))`,
+  const violations = await page.evaluate<axe.Result[]>(
+    `axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations)`,
   );
   const lines = violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${id}: ${html}`));
-  return overflow > 0 ? [...lines, `the page is ${overflow} px too wide`] : lines;
+  return [...lines, ...(await findLayoutFaults(page))];
 }
