@@ -36,7 +36,7 @@ export function App(): JSX.Element | null {
   };
   const connect = async (): Promise<void> => {
     try {
-      const caller = await adminApi.getCaller({});
+      const caller = omitInactiveDomains(await adminApi.getCaller({}));
       // The name is '' if Weir requires no token. Otherwise, check that the operator did not sign out meanwhile.
       if (caller.name === '' || hasToken()) setAccess({ kind: 'signed-in', caller });
     } catch (error) {
@@ -81,6 +81,12 @@ export function App(): JSX.Element | null {
     signOut(null);
   };
   return h(SignedIn, { caller: access.caller, signOut: signOutEverywhere });
+}
+
+/** A restricted token can name domains that have no limits. As for any other token, the views do not offer them. */
+function omitInactiveDomains(caller: GetCallerResponse): GetCallerResponse {
+  const domains = caller.domains.filter((domain) => !caller.inactiveDomains.includes(domain));
+  return { ...caller, domains };
 }
 
 function SignedIn({

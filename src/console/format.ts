@@ -17,6 +17,10 @@ const DATE_TIME = new Intl.DateTimeFormat('en-US', {
   timeZoneName: 'short',
 });
 
+/** A long number that the words after it mark as an amount. */
+const AMOUNT =
+  /(?<=^|[ (])\d{4,}(?=[/)]| of | (?:at once|(?:already )?used|(?:rejected )?hits|left|allowed)\b)/g;
+
 export function formatNumber(value: number): string {
   return INTEGER.format(value);
 }
@@ -31,9 +35,7 @@ export function formatPercent(fraction: number): string {
 
 /** Adds thousands separators to the amounts in the API's text, such as `1000000/day`. IDs and dates are unchanged. */
 export function groupDigits(text: string): string {
-  return text.replace(/(?<=^|[ (])\d{4,}(?=\/| at once| used| of |\))/g, (digits) =>
-    INTEGER.format(BigInt(digits)),
-  );
+  return text.replace(AMOUNT, (digits) => INTEGER.format(BigInt(digits)));
 }
 
 /** Adds thousands separators to a customer record, such as `plan pro, monthly=25000`. */

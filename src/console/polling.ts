@@ -40,7 +40,8 @@ export function usePoll<T>(
 ): Refreshable<T> {
   const { caller, isPollingPaused, revision } = useSession();
   // A token that loses a domain must not keep seeing that domain's data.
-  const key = JSON.stringify([inputs, caller.isRestricted && caller.domains]);
+  const access = caller.isRestricted && [caller.domains, caller.inactiveDomains];
+  const key = JSON.stringify([inputs, access]);
   const [refreshes, setRefreshes] = useState(0);
   const [state, setState] = useState<Polled<T> & { key?: string; refreshes?: number }>({});
   const isPollingPausedRef = useRef(isPollingPaused);

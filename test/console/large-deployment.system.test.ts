@@ -141,6 +141,8 @@ function testLists(): void {
     expect(await listRows().first().innerText()).toBe(first);
     await click('Previous');
     await see('Page 2');
+    await listRows().first().waitFor();
+    expect(await page.evaluate('scrollY')).toBe(0);
     await page.getByLabel('Show').selectOption('blocked');
     await expect.poll(() => listRows().count()).toBe(BLOCKED);
   });
@@ -170,13 +172,14 @@ function testLists(): void {
       for (const text of await listRows().allInnerTexts()) seen.add(text);
     }
     expect(seen.size).toBe(LOCKOUTS);
-    await page.getByLabel('Filter lockouts').fill('flash');
-    await see('No matching lockouts in any domain');
+    await page.getByLabel('Filter lockouts').fill('billing flash');
+    await see('No matching lockouts in billing');
     await site.second.check('billing', { flash: 'x' }, 2);
     await click('Refresh');
-    await see(/^in \d+ minutes$/, row('flash=x'));
+    await see(/^in \d+ days$/, row('flash=x'));
+    await see(/^Lockout ends in \d+ minutes$/, row('flash=x'));
     await page.evaluate('{ const { now } = Date; Date.now = () => now() + 700_000; }');
-    await see('Ended', row('flash=x'));
+    await see('Lockout ended', row('flash=x'));
     expect(await row('flash=x').getByRole('button').count()).toBe(0);
     await page.reload();
   });
@@ -221,7 +224,7 @@ function testNarrowedToken(): void {
     const [token, others] = ['narrow-token-0123456789', readFileSync(tokenFile, 'utf8')];
     const grant = (domains: string): void =>
       writeFileSync(tokenFile, `${others}sam read ${token} domains=${domains}\n`);
-    grant('billing,shop');
+    grant('absent,billing,shop');
     await site.weir('override set billing account=secret --scale 2');
     const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
     const url = `http://${server}/weir.admin.v1.AdminService/GetCaller`;
@@ -235,6 +238,11 @@ function testNarrowedToken(): void {
     await tab.goto(`http://${server}/#/history`);
     await own.submitToken(token);
     await own.row('account=secret').waitFor();
+    expect(await tab.getByRole('option').allTextContents()).toEqual([
+      'All domains',
+      'billing',
+      'shop',
+    ]);
     grant('shop');
     // The console asks for the token's domains every 10 s, and does not poll this list.
     await until(
@@ -279,7 +287,10 @@ function testImports(): void {
   test('an undo is named, and its import offers no second one', async () => {
     await open('history?search=sync');
     await click('Undo import');
-    expect((await submit()).preview).toContain('blocks 6 customers');
+    const { preview, toast } = await submit();
+    expect(preview).toContain('blocks 6 customers');
+    expect(toast).toMatch(/: shop \(import of \w{3} \d/);
+    expect(await openClient('shop', 'customer=c1')).toContain('ann restored an earlier block');
     await open('history');
     await page.getByRole('button', { name: 'Previous' }).focus();
     await page.keyboard.press('Tab');
@@ -340,7 +351,6 @@ function testDialogs(): void {
       ['Top up', 'Amount to add', '0', 'at least 1'],
       ['Schedule plan', 'From', '2020-01-01', 'leave From empty'],
       ['Schedule plan', 'Until', '', 'Enter From or Until'],
-      ['Start trial', 'Until', '2100-01-01', 'plan basic until'],
     ] as const) {
       await click(button);
       await dialog().getByLabel(label).fill(value);

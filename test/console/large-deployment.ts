@@ -18,7 +18,7 @@ const FILES = {
   'billing.yaml': `domain: billing
 descriptors:
   - { key: account, rate_limit: { name: invoices, ${DAILY}: 1, block_for: 1h } }
-  - { key: flash, rate_limit: { ${DAILY}: 1, block_for: 10m } }
+  - { key: flash, rate_limit: { unit: week, algorithm: token_bucket, requests_per_unit: 1, block_for: 10m } }
 `,
   'edge.yaml': `domain: edge
 descriptors:

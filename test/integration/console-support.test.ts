@@ -3,8 +3,10 @@
  * an Envoy. The first replica serves the console, and traffic goes to the second.
  */
 import { readFileSync } from 'node:fs';
+import { fromBinary } from '@bufbuild/protobuf';
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { SetOverrideRequestSchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
 import { weirAsync } from '../cli/run-weir.ts';
 import { runAdminCli } from '../support/admin-replica.ts';
 import { until } from '../support/child.ts';
@@ -38,6 +40,15 @@ descriptors:
     rate_limit: { name: burst, unit: second, requests_per_unit: 1 }
     descriptors:
       - { key: path, rate_limit: { unit: second, requests_per_unit: 0 }, shadow_mode: true }
+  - key: buyer
+    rate_limits:
+      - { name: spike, unit: minute, requests_per_unit: 9 }
+      - { name: quota, unit: year, requests_per_unit: 5000, plans: { basic: 6000, pro: 9000 } }
+  - key: pin
+    rate_limits:
+      - { name: first, unit: year, requests_per_unit: 1 }
+      - { name: second, unit: year, requests_per_unit: 1 }
+  - { key: job, concurrent: { requests: 1, expires: 1h } }
 `,
   'meters.yaml': `domain: meters
 customer_key: tenant
@@ -333,6 +344,102 @@ describeWithChromium('support in the console', (chromiumPath) =>
       await see(EVIL_SHOWN, row('Shadow mode only'));
       expect(await page.locator('main img').count()).toBe(0);
       await audit();
+    });
+
+    async function openClient(descriptor: string): Promise<void> {
+      const query = new URLSearchParams({ domain: 'bursts', descriptor });
+      await page.goto(`http://${server}/#/customer?${query}`);
+      await page.getByRole('heading', { name: descriptor }).waitFor();
+      await page.locator('.verdict').waitFor();
+    }
+
+    /** Removes the errors that Chromium logs for the calls that a test makes fail. */
+    function dropFailedCalls(): void {
+      expect(problems.splice(0).filter((text) => !text.startsWith('Failed to load'))).toEqual([]);
+    }
+
+    test('preselects the quota for a top-up, no plan for a trial, and the current plan', async () => {
+      await weir('override set bursts buyer=ann --limit spike=0 --reason test');
+      await openClient('buyer=ann');
+      await click('Top up');
+      expect(await dialog().getByLabel('Limit').inputValue()).toBe('quota');
+      await click('Cancel');
+      await click('Pause updates');
+      await weir('customer set bursts buyer=ann --plan pro --reason test');
+      const plan = dialog().getByLabel('Plan', { exact: true });
+      await click('Change plan');
+      await expect.poll(() => plan.inputValue()).toBe('pro');
+      await plan.selectOption('');
+      await see('plan pro → no record', dialog());
+      await click('Cancel');
+      await click('Resume updates');
+      await click('Start trial');
+      expect(await plan.inputValue()).toBe('');
+      await plan.selectOption('basic');
+      await dialog().getByLabel('Until').fill('2100-01-01');
+      await see('is a downgrade', dialog());
+      await click('Cancel');
+    });
+
+    test('shows an error once, if the override to clear is gone', async () => {
+      await click('Clear', row('spike'));
+      await dialog().getByLabel('Reason').fill('ticket 1');
+      await see('removes', dialog());
+      await weir('override clear bursts buyer=ann --reason test');
+      const submit = dialog().locator('[type=submit]');
+      await submit.click();
+      await see('no override', dialog());
+      await expect.poll(() => dialog().getByText('Checking…').count()).toBe(0);
+      expect(await dialog().locator('.note.bad').count()).toBe(1);
+      await click('Cancel');
+      dropFailedCalls();
+    });
+
+    test('names the override that was stored before another failed', async () => {
+      await first.check('bursts', { pin: 'a' });
+      await openClient('pin=a');
+      let writes = 0;
+      await page.route('**/SetOverride', (route) => {
+        const body = route.request().postDataBuffer() as Buffer;
+        const isWrite = !fromBinary(SetOverrideRequestSchema, body).validateOnly;
+        return isWrite && ++writes === 2 ? route.abort() : route.continue();
+      });
+      await click('Override limit');
+      await dialog().getByLabel('Reason').fill('ticket 1');
+      await click('Override limits', dialog());
+      await see(/Stored only 1 of 2 overrides: (first|second)\. The override of (?!\1)/, dialog());
+      await confirm('Override limits', 'instead of');
+      expect(await first.check('bursts', { pin: 'a' })).toBe(200);
+      await click('Dismiss');
+      await page.unrouteAll();
+      dropFailedCalls();
+    });
+
+    test("keeps a block's reason for the other dialog, and never names an earlier block's", async () => {
+      for (const command of ['block', 'unblock'])
+        await weir(`customer ${command} bursts job=a --reason earlier`);
+      await first.check('bursts', { job: 'a' });
+      await openClient('job=a');
+      await see('when a request ends', row('1 at once'));
+      await click('Block');
+      await dialog().getByLabel('Reason').fill('typed');
+      await click('Block under every key', dialog());
+      const value = dialog().getByLabel('Value', { exact: true });
+      for (const field of [value, page.locator('.search input')])
+        expect(await field.getAttribute('autocapitalize')).toBe('none');
+      expect(await dialog().getByLabel('Reason').inputValue()).toBe('typed');
+      await click('Cancel');
+      await weir('customer block bursts job=a --reason latest');
+      const verdict = page.locator('.verdict').filter({ hasText: 'is blocked' });
+      expect(await verdict.innerText()).not.toContain('earlier');
+      await see('latest', verdict);
+    });
+
+    test('makes no claim about the lockouts of a domain that it cannot read', async () => {
+      await weir('override set bursts --mode local --reason test');
+      await visit('Lockouts');
+      await see('No lockouts among those that could be read');
+      dropFailedCalls();
     });
   }),
 );

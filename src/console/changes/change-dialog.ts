@@ -4,7 +4,7 @@ import { h, type JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { NOTHING_CHANGED } from '../../core/dry-run.ts';
 import { describeChangeError, describeError } from '../api.ts';
-import { renderNote } from '../components/layout.ts';
+import { renderNote, VERBATIM_INPUT } from '../components/layout.ts';
 import { type Content, el } from '../element.ts';
 import { groupDigits } from '../format.ts';
 import { type Polled, REFRESH_MS, useDebounced, usePoll } from '../polling.ts';
@@ -25,17 +25,24 @@ import { Modal, renderField, useAuthorship } from './modal.ts';
 /** The API requires an author and a reason. The preview runs before they are entered, so it sends placeholders. */
 const PREVIEW_METADATA = { by: '?', reason: '?', validateOnly: true };
 
+interface Failure {
+  readonly text: string;
+  /** The number of failed submissions. */
+  readonly count: number;
+}
+
 interface ButtonProps {
   readonly label: string;
   readonly kind?: string;
   readonly build: () => Change;
+  readonly initialReason?: string;
 }
 
 export function renderChangeButton(label: string, build: () => Change, kind = ''): JSX.Element {
   return h(ChangeButton, { label, build, kind });
 }
 
-function ChangeButton({ label, kind, build }: ButtonProps): JSX.Element | null {
+function ChangeButton({ label, kind, build, ...props }: ButtonProps): JSX.Element | null {
   const { canChange, showDialog } = useSession();
   if (!canChange) return null;
   return el(
@@ -45,28 +52,38 @@ function ChangeButton({ label, kind, build }: ButtonProps): JSX.Element | null {
       class: kind,
       onClick: () => {
         const change = build();
-        showDialog(h(ChangeDialog, { key: change.title, change }));
+        showDialog(h(ChangeDialog, { ...props, key: change.title, change }));
       },
     },
     label,
   );
 }
 
-function ChangeDialog({ change }: { change: Change }): JSX.Element {
+interface DialogProps {
+  readonly change: Change;
+  readonly initialReason?: string;
+}
+
+/** Opens at once with the page's data, which can be seconds old. The form starts over only if the current data differs. */
+function ChangeDialog({ change, ...props }: DialogProps): JSX.Element {
+  const { data: current = change } = usePoll(async () => change.reload?.(), [], null);
+  return h(ChangeForm, { ...props, key: JSON.stringify(current.fields), change: current });
+}
+
+function ChangeForm({ change, initialReason }: DialogProps): JSX.Element {
   const { showDialog, showChangeResult } = useSession();
   const [values, setValues] = useState<Values>(
     Object.fromEntries(change.fields.map(({ name, initial }) => [name, initial])),
   );
   const [isApplying, setApplying] = useState(false);
-  const [failure, setFailure] = useState<{ text: string; count: number } | null>(null);
+  const [failure, setFailure] = useState<Failure | null>(null);
   // `isApplying` updates only at the next render, which is too late to stop a double click.
   const isSent = useRef(false);
   const shownOutcome = useRef<Outcome | undefined>(undefined);
-  const { by, reason, fields: authorFields } = useAuthorship(isApplying);
+  const { by, reason, fields: authorFields } = useAuthorship(isApplying, initialReason);
   const entered = trimTypedValues(change.fields, values);
   const isComplete = change.fields.every(
-    ({ name, choices, isOptional }) =>
-      isOptional === true || choices !== undefined || entered[name] !== '',
+    ({ name, choices, isOptional = choices !== undefined }) => isOptional || entered[name] !== '',
   );
   const debouncedValues = useDebounced(JSON.stringify(entered));
   const hasStoppedTyping = debouncedValues === JSON.stringify(entered);
@@ -108,14 +125,13 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
     content: [
       change.fields.map(renderInput),
       authorFields,
-      renderAlternative(change),
+      renderAlternative(change, reason),
       el(
         'div.field',
         { 'aria-live': 'polite' },
         el('h3', 'Preview'),
         renderPreview(preview, isComplete),
-        failure !== null &&
-          el('div', { key: failure.count, ref: reveal }, renderNote('bad', failure.text)),
+        renderFailure(failure, preview),
       ),
     ],
     command: (change.steps ?? [change])
@@ -129,14 +145,21 @@ function ChangeDialog({ change }: { change: Change }): JSX.Element {
   });
 }
 
-function renderAlternative({ alternative }: Change): Content {
+function renderAlternative({ alternative }: Change, initialReason: string): Content {
   if (alternative === undefined) return null;
   const { text, change } = alternative;
   return renderNote(
     'neutral',
     el('p', text),
-    renderChangeButton(change.title, () => change, 'small'),
+    h(ChangeButton, { label: change.title, build: () => change, kind: 'small', initialReason }),
   );
+}
+
+/** The preview runs again after a failure, and often gets the same error. */
+function renderFailure(failure: Failure | null, { error }: Polled<unknown>): Content {
+  if (failure === null || (error !== undefined && describeError(error) === failure.text))
+    return null;
+  return el('div', { key: failure.count, ref: reveal }, renderNote('bad', failure.text));
 }
 
 function reveal(element: HTMLElement | null): void {
@@ -204,8 +227,7 @@ function renderChangeField(
           ...shared,
           type: 'text',
           required: isOptional !== true,
-          autocomplete: 'off',
-          spellcheck: false,
+          ...VERBATIM_INPUT,
           onInput: (event) => enter(event.currentTarget.value),
         })
       : el(

@@ -1,5 +1,6 @@
 /** Defines the console's dialogs for the changes that `weir counter` makes. */
 import { createInvalidError, OperationError } from '../../core/operation-error.ts';
+import { formatNameAndValue } from '../../core/rules/limit-name.ts';
 import { adminApi } from '../api.ts';
 import { groupDigits } from '../format.ts';
 import { type Change, type Field, type Outcome, toOutcome } from './change.ts';
@@ -26,7 +27,7 @@ export function buildCredit(
   initialHits = 1,
 ): Change {
   const choices = limits.map(
-    ({ rule, name, allows }) => [rule, `${name} (${groupDigits(allows)})`] as const,
+    ({ rule, name, allows }) => [rule, groupDigits(formatNameAndValue(name, allows))] as const,
   );
   const ruleField: Field = {
     name: 'rule',

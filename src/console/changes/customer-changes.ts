@@ -3,14 +3,13 @@ import { formatCount } from '../../core/format-count.ts';
 import { parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import { describeAccessChanges, describeSkippedUndo } from '../../customers/records/removals.ts';
 import type {
-  CommitImportResponse,
   Customer,
   DeleteCustomerResponse,
   GetCustomerResponse,
   HistoryEntry,
 } from '../../gen/weir/admin/v1/customer_pb.ts';
 import { customerApi } from '../api.ts';
-import { formatImportCounts, formatRecord, getStoredLimitName } from '../format.ts';
+import { formatDateTime, formatImportCounts, formatRecord, getStoredLimitName } from '../format.ts';
 import {
   type Change,
   type ChangeMetadata,
@@ -78,10 +77,10 @@ export function formatUndoLabel({ undoneId }: HistoryEntry): string {
 }
 
 export function buildUndo(entry: HistoryEntry): Change {
-  const { domain, undoId } = entry;
+  const { domain, undoId, at } = entry;
   return {
     title: formatUndoLabel(entry),
-    subject: `${domain} ${undoId}`,
+    subject: `${domain} (${entry.undoneId === '' ? 'import' : 'undo'} of ${at && formatDateTime(at)})`,
     successTitle: entry.undoneId === '' ? 'Import undone' : 'Undo reverted',
     isDangerous: true,
     fields: [],
@@ -98,17 +97,19 @@ export function buildUndo(entry: HistoryEntry): Change {
         effects: [
           formatImportCounts(result?.counts),
           ...describeAccessChanges(result?.accessChanges),
+          // Restoring them is the purpose of an undo. The API warns about a customer who is rejected as a result.
+          ...describeBillingDays(result?.newCounters),
           ...skip,
         ],
-        warnings: result === undefined ? [] : listImportWarnings(result),
+        warnings: result?.warnings ?? [],
       };
     },
   };
 }
 
-export function listImportWarnings({ warnings, newCounters }: CommitImportResponse): string[] {
-  const billingDays = `The billing day of ${formatCount(newCounters, 'customer')} changes. Each continues on another counter, which is new unless the customer had that day earlier in the period.`;
-  return newCounters > 0 ? [...warnings, billingDays] : warnings;
+export function describeBillingDays(newCounters = 0): string[] {
+  const text = `The billing day of ${formatCount(newCounters, 'customer')} changes. Each continues on another counter, which is new unless the customer had that day earlier in the period.`;
+  return newCounters > 0 ? [text] : [];
 }
 
 /** Sends only the fields that the operator edits, so concurrent changes to other fields are kept. */
@@ -152,6 +153,10 @@ export function buildRecordChange(
     title: 'Change plan',
     subject: `${target.domain} ${target.descriptor}`,
     successTitle: 'Customer updated',
+    reload: async () => {
+      const { domain, descriptor } = target;
+      return buildRecordChange(target, await customerApi.getCustomer({ domain, descriptor }));
+    },
     fields: [
       { name: 'plan', label: 'Plan', initial: plan, choices: planChoices },
       ...ownLimits.map(({ name, amount }, index) => ({

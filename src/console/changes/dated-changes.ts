@@ -12,6 +12,8 @@ import {
 } from './customer-changes.ts';
 import { removeSeparators } from './override-changes.ts';
 
+const QUOTA_UNITS = ['day', 'week', 'month', 'year'];
+
 export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[]): Change {
   const { domain, descriptor } = target;
   const choices = [...plans, ''].map((name) => [name, name || 'No plan'] as const);
@@ -52,19 +54,31 @@ export function buildDatedPlan(target: DomainDescriptor, plans: readonly string[
   };
 }
 
-/** A trial is a plan with only an end. */
+/** A trial is a plan with only an end. No plan is preselected, because plans have no order, and any may be a downgrade. */
 export function buildTrial(target: DomainDescriptor, plans: readonly string[]): Change {
   const change = buildDatedPlan(target, plans);
+  const choices = ['', ...plans].map((name) => [name, name || 'Choose a plan'] as const);
   const fields = change.fields
     .filter(({ name }) => name !== 'from')
-    .map((field) => ({ ...field, isOptional: false }));
+    .map((field) => ({
+      ...field,
+      ...(field.name === 'plan' && { choices, initial: '' }),
+      isOptional: false,
+    }));
   return { ...change, title: 'Start trial', successTitle: 'Trial started', fields };
 }
 
-/** The first of `counters` is preselected. */
+/** A top-up ends with its limit's period, so it is meant for a quota, even while a burst limit rejects the customer. */
+function rankForTopUp({ unit, isOver, isUnlimited }: Counter): number {
+  const length = isUnlimited ? 0 : QUOTA_UNITS.indexOf(unit) + 1;
+  return length > 0 && isOver ? length + QUOTA_UNITS.length : length;
+}
+
+/** Preselects an exhausted quota, or else the longest one. Among equals, the order of `counters` decides. */
 export function buildTopUp(target: DomainDescriptor, counters: readonly Counter[]): Change {
   const { domain, descriptor } = target;
-  const allows = new Map(counters.map((counter) => [getStoredLimitName(counter), counter.allows]));
+  const ranked = counters.toSorted((a, b) => rankForTopUp(b) - rankForTopUp(a));
+  const allows = new Map(ranked.map((counter) => [getStoredLimitName(counter), counter.allows]));
   const choices = [...allows].map(
     ([name, text]) => [name, `${name} (${groupDigits(text)})`] as const,
   );

@@ -18,7 +18,7 @@ import { type Content, el } from '../element.ts';
 import { capitalize, formatImportCounts, formatNumber } from '../format.ts';
 import { useSession } from '../session.ts';
 import { formatCommand } from './change.ts';
-import { COMMIT_TIMEOUT_MS, describeRecord, listImportWarnings } from './customer-changes.ts';
+import { COMMIT_TIMEOUT_MS, describeBillingDays, describeRecord } from './customer-changes.ts';
 import { uploadFile } from './customer-file.ts';
 import {
   EMPTY_FORM,
@@ -218,7 +218,8 @@ function renderStage(stage: Stage): Content {
   const warnings = [
     ...describeAccessChanges(stage.preview.accessChanges).map((text) => `The import ${text}.`),
     ...stage.upload.notices,
-    ...listImportWarnings(stage.preview),
+    ...stage.preview.warnings,
+    ...describeBillingDays(stage.preview.newCounters),
   ];
   return [
     renderNote(

@@ -104,9 +104,12 @@ export function renderField(id: string, label: string, ...content: Content[]): J
 }
 
 /** Asks for the reason and author that the history records. With a token, the author is the token's name. */
-export function useAuthorship(isLocked: boolean): { by: string; reason: string; fields: Content } {
+export function useAuthorship(
+  isLocked: boolean,
+  initialReason = '',
+): { by: string; reason: string; fields: Content } {
   const { caller } = useSession();
-  const [reason, setReason] = useState('');
+  const [reason, setReason] = useState(initialReason);
   const [author, setAuthor] = useState(localStorage.getItem(AUTHOR_STORAGE_KEY) ?? '');
   const changeAuthor = (name: string): void => {
     setAuthor(name);

@@ -1,12 +1,12 @@
 /** Defines the console's dialogs for the changes that `weir override set` and `weir override clear` make. */
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import { createInvalidError } from '../../core/operation-error.ts';
-import { formatTarget } from '../../core/rules/limit-name.ts';
+import { createInvalidError, OperationError } from '../../core/operation-error.ts';
+import { formatNameAndValue, formatTarget } from '../../core/rules/limit-name.ts';
 import { BLOCK_NAME } from '../../core/rules/overridden-limits.ts';
 import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { NextRequest, Override } from '../../gen/weir/admin/v1/admin_pb.ts';
 import { parseGoDuration } from '../../settings/go-duration.ts';
-import { adminApi } from '../api.ts';
+import { adminApi, describeChangeError } from '../api.ts';
 import { formatDateTime, formatEffect, groupDigits, isBlockingOverride } from '../format.ts';
 import { extractValue } from '../search/query.ts';
 import {
@@ -52,7 +52,7 @@ export function buildLimitOverride(subject: string, limits: readonly LimitChoice
     initial: '0',
     choices: limits.map(({ name, allows }, index) => [
       String(index),
-      `${name} (${groupDigits(allows)})`,
+      groupDigits(formatNameAndValue(name, allows)),
     ]),
     derive: (index) => ({ amount: findLimit(index).suggested }),
   };
@@ -118,12 +118,26 @@ export function buildRaiseOfSeveral(exhausted: readonly LimitChoice[], single: C
     fields: [DURATION],
     send: async (values, metadata) => {
       const outcomes: Outcome[] = [];
-      for (const step of steps) outcomes.push(await step.send(values, metadata));
+      try {
+        for (const step of steps) outcomes.push(await step.send(values, metadata));
+      } catch (error) {
+        if (metadata.validateOnly || outcomes.length === 0) throw error;
+        throw createPartialError(exhausted, outcomes.length, error);
+      }
       const effects = [...new Set(outcomes.flatMap((outcome) => outcome.effects))];
       if (!metadata.validateOnly) return { ...(outcomes.at(-1) as Outcome), effects };
       return { effects, warnings: [...new Set(outcomes.flatMap(dropExpectedWarnings))] };
     },
   };
+}
+
+/** The failed call knows only of its own override, and may say that nothing was changed. */
+function createPartialError(limits: readonly LimitChoice[], stored: number, cause: unknown): Error {
+  const names = limits.map(({ name }) => name);
+  return new OperationError(
+    'unavailable',
+    `Stored only ${stored} of ${limits.length} overrides: ${names.slice(0, stored).join(', ')}. The override of ${names[stored]} failed: ${describeChangeError(cause)}`,
+  );
 }
 
 /** Blocks a client with an override. Used without Redis, where a customer record cannot store the block. */

@@ -20,6 +20,13 @@ export interface ViewProps {
 export type Tone = 'neutral' | 'good' | 'warning' | 'bad' | 'accent';
 export type Choices = readonly (readonly [value: string, title: string])[];
 
+/** For a field that takes IDs or names, which a phone must not capitalize or correct. */
+export const VERBATIM_INPUT = {
+  autocapitalize: 'none',
+  autocomplete: 'off',
+  spellcheck: false,
+} as const;
+
 /** At or above this utilization, a counter is shown as nearly exhausted. */
 const NEAR_LIMIT_RATIO = 0.8;
 
@@ -195,7 +202,7 @@ export function renderFilter(
   value: string,
   change: (value: string) => void,
 ): JSX.Element {
-  const props = { 'aria-label': label, placeholder: label, spellcheck: false, value };
+  const props = { 'aria-label': label, placeholder: label, ...VERBATIM_INPUT, value };
   return el('input.filter', {
     type: 'search',
     ...props,

@@ -29,11 +29,16 @@ function Pager({ pageNumber, showPrevious, showNext, data }: Paged<unknown>): Co
   if (showPrevious === null && showNext === null && !focused) return null;
   return el(
     'div.pager',
-    { ref: pager },
+    { ref: pager, onClickCapture: scrollToTop },
     el('span.muted', `Page ${pageNumber}`),
     renderButton('Previous', showPrevious),
     renderButton('Next', showNext),
   );
+}
+
+/** A pointer continues at the new page's first row. A keyboard keeps its place, because the focus must stay visible. */
+function scrollToTop({ target, detail }: MouseEvent): void {
+  if (detail > 0 && (target as Element).ariaDisabled === 'false') window.scrollTo(0, 0);
 }
 
 function renderButton(title: string, act: (() => void) | null): JSX.Element {

@@ -10,6 +10,7 @@ import { findSuggestions, type SearchResult } from '../search/find-suggestions.t
 import { isSafeDefault, type Suggestion } from '../search/ranking.ts';
 import { useSession } from '../session.ts';
 import { renderIcon } from './icons.ts';
+import { VERBATIM_INPUT } from './layout.ts';
 
 export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
@@ -61,8 +62,7 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
       role: 'combobox',
       value: text,
       placeholder: 'Search IDs, addresses and rules',
-      autocomplete: 'off',
-      spellcheck: false,
+      ...VERBATIM_INPUT,
       'aria-label': 'Search',
       'aria-autocomplete': 'list',
       'aria-expanded': hasList,

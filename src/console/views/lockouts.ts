@@ -1,4 +1,5 @@
 /** Lists the clients that `block_for` has locked out. */
+import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { ConnectError } from '@connectrpc/connect';
 import type { JSX } from 'preact';
 import { formatCount } from '../../core/format-count.ts';
@@ -25,7 +26,7 @@ import { type Content, el } from '../element.ts';
 import { formatDateTime, formatNumber, formatTimeLeft, toSentence } from '../format.ts';
 import { isTransient, type Page, useDebounced, usePages } from '../polling.ts';
 import { type Params, replaceRoute } from '../route.ts';
-import { stripPort } from '../search/query.ts';
+import { splitDomain, stripPort } from '../search/query.ts';
 import { useSession } from '../session.ts';
 
 /** Listing one domain scans all keys in Redis, so a list of several domains is refreshed less often. */
@@ -38,9 +39,10 @@ type Item = Row | string | null;
 
 export function LockoutsView({ params }: ViewProps): JSX.Element {
   const { caller, canChange } = useSession();
-  const { domain = '' } = params;
+  const filter = useDebounced(params.search?.trim() ?? '', FILTER_PAUSE_MS);
+  const { domain: named, text: search } = splitDomain(filter, caller.domains);
+  const domain = named || (params.domain ?? '');
   const domains = domain === '' ? caller.domains : [domain];
-  const search = useDebounced(params.search?.trim() ?? '', FILTER_PAUSE_MS);
   const pages = usePages(
     (pageToken, signal) => listLockouts(domains, search, pageToken, signal),
     [domains, search],
@@ -49,9 +51,10 @@ export function LockoutsView({ params }: ViewProps): JSX.Element {
   if (domains.length === 0) return renderNoDomains('Lockouts');
   const update = (changed: Params): void => replaceRoute('lockouts', { ...params, ...changed });
   const isOnlyPage = pages.showPrevious === null && pages.showNext === null;
+  const isComplete = pages.data?.items.length === 0;
   const empty = isOnlyPage
     ? renderEmpty(
-        `No ${search === '' ? '' : 'matching '}lockouts in ${domain || 'any domain'}`,
+        `No ${search === '' ? '' : 'matching '}lockouts ${isComplete ? `in ${domain || 'any domain'}` : 'among those that could be read'}`,
         'To see the clients that an operator blocked, open Customers or Overrides.',
       )
     : renderEmpty('No lockouts on this page', 'Other pages may have some.');
@@ -62,7 +65,9 @@ export function LockoutsView({ params }: ViewProps): JSX.Element {
       'div.card',
       el(
         'div.toolbar',
-        renderDomainSelect(['', ...caller.domains], domain, (name) => update({ domain: name })),
+        renderDomainSelect(['', ...caller.domains], domain, (name) =>
+          update({ domain: name, search }),
+        ),
         renderFilter('Filter lockouts', params.search ?? '', (text) => update({ search: text })),
         renderRefresh(pages),
       ),
@@ -105,6 +110,18 @@ async function listLockouts(
 
 const getKey = ({ domain, descriptor, rule }: Row): string => `${domain} ${descriptor} ${rule}`;
 
+/** A client who retries after the lockout, but while its counter is exhausted, is locked out again. */
+function renderWait({ until, retryAt = until }: Row): Content {
+  if (until === undefined || retryAt === undefined) return '–';
+  const isLonger = timestampMs(retryAt) > timestampMs(until);
+  return [
+    el('div.short', renderDeadline(retryAt, 'in %', 'now')),
+    isLonger
+      ? el('small', renderDeadline(until, 'Lockout ends in %', 'Lockout ended'))
+      : el('small.secondary.short', formatDateTime(until)),
+  ];
+}
+
 function renderLockouts(items: readonly Item[], empty: Content, canChange: boolean): Content {
   const lockouts = items.filter((item) => item !== null && typeof item !== 'string');
   const skipped = items.filter((item) => item === null).length;
@@ -133,14 +150,7 @@ function renderLockouts(items: readonly Item[], empty: Content, canChange: boole
           kind: 'short secondary',
           render: ({ used, capacity }) => `${formatNumber(used)} of ${formatNumber(capacity)}`,
         },
-        {
-          title: 'Ends',
-          kind: 'short',
-          render: ({ until }) => [
-            renderDeadline(until, 'in %', 'Ended'),
-            until !== undefined && el('small.secondary', formatDateTime(until)),
-          ],
-        },
+        { title: 'Can retry', render: renderWait },
         canChange && {
           title: 'Actions',
           kind: 'buttons',

@@ -1,0 +1,11 @@
+import { expect, test } from 'vitest';
+import { groupDigits } from '../../src/console/format.ts';
+
+test.each([
+  ['4987 of 5000 hits were not credited', '4,987 of 5,000 hits were not credited'],
+  ['4987 of 5000 already used', '4,987 of 5,000 already used'],
+  ['monthly: 5000 rejected hits no longer count', 'monthly: 5,000 rejected hits no longer count'],
+  ['user=12345 used 1000/day until 2027-02-01', 'user=12345 used 1,000/day until 2027-02-01'],
+])('groups the amounts in "%s"', (text, grouped) => {
+  expect(groupDigits(text)).toBe(grouped);
+});
