@@ -174,7 +174,7 @@ function testLists(): void {
     expect(seen.size).toBe(LOCKOUTS);
     await page.getByLabel('Filter lockouts').fill('billing flash');
     await see('No matching lockouts in billing');
-    await site.second.check('billing', { flash: 'x' }, 2);
+    for (const _ of [1, 2]) await site.second.check('billing', { flash: 'x' });
     await click('Refresh');
     await see(/^in \d+ days$/, row('flash=x'));
     await see(/^Lockout ends in \d+ minutes$/, row('flash=x'));

@@ -28,7 +28,7 @@ const FIND_WIDE_TABLES = `[...document.querySelectorAll('.card table')]
   .filter((table) => table.offsetWidth > table.closest('.card').offsetWidth)
   .map((table) => \`at \${innerWidth} px, a table is wider than its card: \${table.innerText}\`)`;
 /** A laptop, the narrowest width that has the sidebar, a tablet and a phone. */
-const WIDTHS = [1280, 861, 768, 390];
+const WIDTHS = [1280, 1001, 768, 390];
 
 export function launchBrowser(executablePath: string): Promise<Browser> {
   return chromium.launch({ executablePath, args: ARGS });
