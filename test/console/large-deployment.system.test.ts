@@ -387,7 +387,7 @@ function testScreens(): void {
     for (const [route, text] of VIEWS) {
       await open(route);
       await see(text, page.locator('.view'));
-      expect(await auditWidths(page), route).toEqual([]);
+      expect.soft(await auditWidths(page), route).toEqual([]);
       expect((await page.locator('h1').boundingBox())?.y, route).toBeLessThan(PHONE.height / 2);
       await audit();
     }

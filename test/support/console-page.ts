@@ -27,8 +27,8 @@ const FIND_BROKEN_WORDS = `[...document.querySelectorAll('button, summary, nav a
 const FIND_WIDE_TABLES = `[...document.querySelectorAll('.card table')]
   .filter((table) => table.offsetWidth > table.closest('.card').offsetWidth)
   .map((table) => \`at \${innerWidth} px, a table is wider than its card: \${table.innerText}\`)`;
-/** A laptop, the narrowest width that has the sidebar, a tablet and a phone. */
-const WIDTHS = [1280, 1001, 768, 390];
+/** The narrowest widths that have two columns, the sidebar, and a row's buttons beside its cells, and then a phone. */
+const WIDTHS = [1241, 1001, 701, 390];
 
 export function launchBrowser(executablePath: string): Promise<Browser> {
   return chromium.launch({ executablePath, args: ARGS });
@@ -59,7 +59,7 @@ async function findLayoutFaults(page: Page): Promise<string[]> {
   return overflow > 0 ? [...faults, `the page is ${overflow} px too wide`] : faults;
 }
 
-/** Returns what does not fit at any of the usual widths, and restores the page's size. */
+/** Returns what does not fit in any of the layouts, and restores the page's size. */
 export async function auditWidths(page: Page): Promise<string[]> {
   const size = page.viewportSize() as { width: number; height: number };
   const faults: string[] = [];
