@@ -56,10 +56,10 @@ test.each([
 
 test('a leased limit that Redis counts gets a verdict and a credit that works', async () => {
   const { change, allowed, runPrinted } = await startOperator(
-    define(`key: user, ${daily('quota: leased')}`),
+    define('key: user, rate_limit: { unit: day, requests_per_unit: 5, quota: leased }'),
   );
   await allowed('user=ann', 30);
-  const output = await change(UPGRADE);
+  const output = await change('customer set shop user=ann --limit 15');
   expect(output).toMatch(/warning: user=ann is still rejected .* with 30 used/);
   await runPrinted(output);
   expect(await allowed('user=ann', 11)).toBe(10);

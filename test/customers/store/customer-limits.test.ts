@@ -70,7 +70,7 @@ test('applies an import at all replicas, including later ones and during a Redis
     'customer=acme: plan business → no record',
     'customer: 2/day instead of 6/day',
     'customer: the record alone gives 1/day instead of 3/day',
-    expect.stringMatching(/^warning: customer=acme is still rejected .*2\/day by an override/),
+    expect.stringMatching(/^customer=acme is now rejected .*2\/day by an override\), with 3 used/),
   ]);
   expect(await change('set', 'customer=new', '--limit', '7')).toEqual([
     0,
