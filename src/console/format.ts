@@ -4,6 +4,7 @@ import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../core/rough-duration.ts';
 import type { Counter, Override } from '../gen/weir/admin/v1/admin_pb.ts';
 import type { ImportCounts } from '../gen/weir/admin/v1/customer_pb.ts';
+import type { ListRejectionsResponse } from '../gen/weir/admin/v1/rejection_pb.ts';
 
 const INTEGER = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 const CLOCK = new Intl.DateTimeFormat('en-US', { timeStyle: 'medium', hourCycle: 'h23' });
@@ -108,6 +109,15 @@ export function formatEffect(override: Override): string {
   if (effect.case === 'scale') return `${effect.value}× the limit`;
   if (effect.case === 'mode') return MODE_TITLES[effect.value] ?? effect.value;
   return isBlockingOverride(override) ? 'Blocked' : groupDigits(effect.value ?? '');
+}
+
+/** Returns one sentence for each reason why a client's rejections may be missing. A crowd may or may not include the client. */
+export function listRejectionGaps({ gaps, crowds }: ListRejectionsResponse): string[] {
+  const unrecorded = crowds.map(
+    ({ summary, descriptor, lastAt }) =>
+      `${groupDigits(summary)} rejected too many requests with ${descriptor} to record each client, most recently on ${lastAt && formatDateTime(lastAt)}`,
+  );
+  return [...unrecorded, ...gaps.map(localizeTimes)].map((gap) => toSentence(`Incomplete: ${gap}`));
 }
 
 export function formatImportCounts(counts: ImportCounts | undefined): string {

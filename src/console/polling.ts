@@ -141,6 +141,6 @@ export function useDebounced(text: string, pauseMs = TYPING_PAUSE_MS): string {
   useEffect(() => {
     const timer = window.setTimeout(() => setDebounced(text), pauseMs);
     return () => clearTimeout(timer);
-  }, [text]);
+  }, [text, pauseMs]);
   return debounced;
 }

@@ -88,7 +88,7 @@ export function Shell({
       el(
         'section.topbar',
         { 'aria-label': 'Search and health' },
-        h(SearchBox, { rejected: fleet.snapshot?.top.refused ?? [] }),
+        h(SearchBox, null),
         el(`a.health.${health.level}`, { href: formatLink('overview') }, health.title),
         el(
           'button.icon-button',

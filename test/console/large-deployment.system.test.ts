@@ -61,13 +61,10 @@ async function chooseFile(text: string): Promise<void> {
 
 function testSearch(): void {
   test.each([
-    ['192.0.2.7', 'remote_address=192.0.2.7'],
-    ['shop 192.0.2.7', 'masked_remote_address=192.0.2.7/32'],
-    ['192.0.2.77:51234', 'masked_remote_address=192.0.2.77/32'],
-    ['192.0.2.77/32', 'masked_remote_address=192.0.2.77/32'],
-    ['shop acme', 'customer=acme'],
+    ['192.0.2.77:51234', 'route=login,masked_remote_address=192.0.2.77/32'],
+    ['192.0.2.77/32', 'route=login,masked_remote_address=192.0.2.77/32'],
+    ['shop acme-corp', 'customer=acme-corp'],
     ['c1', 'customer=c1'],
-    ['ACME-Corp', 'customer=acme-corp'],
   ])('Enter after %s opens %s', async (text, descriptor) => {
     await search(text);
     await page.keyboard.press('Enter');
@@ -75,8 +72,23 @@ function testSearch(): void {
     expect(await page.getByRole('heading', { level: 1 }).innerText()).toBe(descriptor);
   });
 
+  test.each([
+    ['192.0.2.7', 'No traffic seen', 'remote_address=192.0.2.7'],
+    ['shop acme', 'No traffic seen', 'customer=acme'],
+    ['ACME-Corp', 'Matches', 'customer=acme-corp'],
+  ])('Enter after %s opens no guess', async (text, group, descriptor) => {
+    await search(text);
+    await page.keyboard.press('Enter');
+    await see('No known client');
+    await see(descriptor, page.getByRole('group', { name: group }));
+    expect(await page.getByRole('option', { selected: true }).count()).toBe(0);
+    expect(page.url()).toMatch(/blank$/);
+    await page.keyboard.press('Escape');
+    await page.getByRole('combobox', { name: 'Search' }).blur();
+  });
+
   test.each(['login', 'api'])('Enter opens the limit named %s', async (name) => {
-    await search(name);
+    await search(name.toUpperCase());
     await page.keyboard.press('Enter');
     await heading('Limits').waitFor();
     expect(await page.getByLabel('Filter rules').inputValue()).toBe(name);
@@ -88,7 +100,7 @@ function testSearch(): void {
     await site.weir('customer block edge remote_address=198.51.100.45');
     await search('edge 100.4');
     await page.keyboard.press('Enter');
-    await see('No exact match');
+    await see('No known client');
     await page.keyboard.press('ArrowDown');
     await page.getByRole('option', { selected: true, name: '198.51.100.45' }).waitFor();
     expect(page.url()).toMatch(/blank$/);

@@ -1,21 +1,16 @@
 /** The ranking of the console's search, against a replica whose clients and limits have names that are prefixes of each other. */
-import { create } from '@bufbuild/protobuf';
+import { join } from 'node:path';
 import { createClient } from '@connectrpc/connect';
 import { createConnectTransport } from '@connectrpc/connect-web';
 import { expect, test } from 'vitest';
-import { findSuggestions } from '../../src/console/search/find-suggestions.ts';
+import { findSuggestions, type SearchSources } from '../../src/console/search/find-suggestions.ts';
 import { stripPort } from '../../src/console/search/query.ts';
-import {
-  Activity,
-  isSafeDefault,
-  matchClient,
-  promoteOtherCase,
-  rankSuggestions,
-  type Suggestion,
-} from '../../src/console/search/ranking.ts';
-import { RefusedKeySchema } from '../../src/gen/weir/admin/v1/admin_pb.ts';
+import { hasEvidence, Rank, rankSuggestions } from '../../src/console/search/ranking.ts';
+import { suggestClient } from '../../src/console/search/suggest-clients.ts';
 import { CustomerService } from '../../src/gen/weir/admin/v1/customer_pb.ts';
+import { RejectionService } from '../../src/gen/weir/admin/v1/rejection_pb.ts';
 import { RuleService } from '../../src/gen/weir/admin/v1/rule_pb.ts';
+import { createLimitsDirectory } from '../config/support.ts';
 import { startAdminReplica, startOwnRedis } from '../support/admin-replica.ts';
 import { formatRequest } from '../support/replica-pair.ts';
 import { fc } from '../support/seeded.ts';
@@ -54,76 +49,120 @@ const anyClient = fc.record({
   requests: fc.nat(2),
 });
 
-test('an exact match comes first, and is never cut', { tags: 'slow' }, async () => {
+function connect(url: string, domains: readonly string[]) {
+  const transport = createConnectTransport({ baseUrl: new URL(url).origin, useBinaryFormat: true });
+  return {
+    domains,
+    customerKeys: {},
+    ruleApi: createClient(RuleService, transport),
+    rejectionApi: createClient(RejectionService, transport),
+    customerApi: createClient(CustomerService, transport),
+    signal: new AbortController().signal,
+  } satisfies SearchSources;
+}
+
+test('Enter opens a name or the only client with evidence', { tags: 'slow' }, async () => {
   const files = Object.fromEntries(DOMAINS.map((name) => [`${name}.yaml`, buildLimits(name)]));
-  const anyWorld = fc.array(anyClient, { minLength: 30, maxLength: 60 });
+  const anyWorld = fc.array(anyClient, { minLength: 20, maxLength: 40 });
   for (const clients of await fc.sample(anyWorld, { numRuns: WORLDS })) {
     const replica = await startAdminReplica({ files, redisPort: (await startOwnRedis()).port });
-    const baseUrl = new URL(replica.url).origin;
-    const transport = createConnectTransport({ baseUrl, useBinaryFormat: true });
-    const [ruleApi, customerApi] = [
-      createClient(RuleService, transport),
-      createClient(CustomerService, transport),
-    ];
-    const rejected = [];
+    const sources = connect(replica.url, DOMAINS);
     for (const { domain, name, hasRecord, requests } of clients) {
       const own = formatClient(name);
       const author = { by: 'ann', reason: 'test', change: { blocked: true } };
-      if (hasRecord) await customerApi.updateCustomer({ domain, descriptor: own, ...author });
-      const descriptor = ADDRESSES.includes(name) ? `route=login,${own}` : own;
-      const request = formatRequest(domain, descriptor);
-      const { entries } = JSON.parse(request).descriptors[0];
-      for (let sent = 0; sent < requests; sent += 1)
-        if ((await replica.json(request)).status === 429)
-          rejected.push(create(RefusedKeySchema, { target: { domain, entries } }));
+      if (hasRecord)
+        await sources.customerApi.updateCustomer({ domain, descriptor: own, ...author });
+      const request = formatRequest(domain, ADDRESSES.includes(name) ? `route=login,${own}` : own);
+      for (let sent = 0; sent < requests; sent += 1) await replica.json(request);
     }
-    const { signal } = new AbortController();
-    const sources = { domains: DOMAINS, ruleApi, customerApi, rejected, signal };
-    const search = async (query: string): Promise<readonly Suggestion[]> => {
-      const { suggestions, failures } = await findSuggestions(query, sources);
-      expect(failures).toEqual([]);
-      return suggestions;
-    };
 
     for (const name of [...IDS, ...ADDRESSES]) {
       const own = formatClient(name);
-      const active = clients.filter((other) => other.name === name && other.requests > 0);
-      /** Drops a first suggestion in another letter case, which requires that the exact name is unknown. */
-      const searchExact = async (query: string, domains: readonly string[]) => {
-        const [first, ...others] = await search(query);
-        if (first?.title === own || first?.title.toLowerCase() !== own.toLowerCase())
-          return [first as Suggestion, ...others];
-        const known = clients.filter(({ hasRecord, requests }) => hasRecord || requests > 0);
-        expect(
-          known.filter((other) => other.name === name && domains.includes(other.domain)),
-        ).toEqual([]);
-        return others;
-      };
-      const suggestions = await searchExact(
-        ADDRESSES.includes(name) ? `${name}:51234` : name,
-        DOMAINS,
-      );
-      const exact = suggestions.filter(({ title }) => title === own);
-      expect(exact.map(({ params }) => params.domain).sort(), name).toEqual(DOMAINS);
-      expect(suggestions[0]?.title, name).toBe(own);
-      const opened = suggestions.filter((item) => item.view === 'customer' && isSafeDefault(item));
-      expect(opened.filter(({ title }) => !title.endsWith(own))).toEqual([]);
-      expect(suggestions.slice(0, opened.length), name).toEqual(opened);
-      const isBlocked = clients.some((other) => other.name === name && other.hasRecord);
-      if (active.length > 0 && !isBlocked)
-        expect(active.map(({ domain }) => domain)).toContain(suggestions[0]?.params.domain);
-      const text = own.slice(own.indexOf('=') + 1);
-      const [first] = await searchExact(`shop ${text}`, ['shop']);
-      expect(first?.params, name).toEqual({ domain: 'shop', descriptor: own });
+      const known = clients.filter((it) => it.name === name && (it.hasRecord || it.requests > 0));
+      const text = ADDRESSES.includes(name) ? `${name}:51234` : name;
+      for (const searched of [DOMAINS, ['shop']]) {
+        const query = searched === DOMAINS ? text : `shop ${text}`;
+        const { suggestions, hasDefault, failures } = await findSuggestions(query, sources);
+        const expected = searched.filter((domain) => known.some((it) => it.domain === domain));
+        const found = suggestions.filter(hasEvidence);
+        expect([failures, hasDefault], query).toEqual([[], expected.length === 1]);
+        expect([...new Set(found.map(({ params }) => params.domain))].sort()).toEqual(expected);
+        expect(found.filter(({ title }) => !title.endsWith(own))).toEqual([]);
+        expect(suggestions.slice(0, found.length), query).toEqual(found);
+        // A client without evidence can still be chosen, in each domain.
+        const exact = suggestions.filter(({ title }) => title === own);
+        expect(exact.map(({ params }) => params.domain).sort(), query).toEqual(searched);
+      }
     }
-    for (const name of LIMIT_NAMES) {
-      const first = (await search(name)).slice(0, DOMAINS.length);
-      expect(first.map(({ view, params }) => [view, params.domain, params.search])).toEqual(
-        DOMAINS.map((domain) => ['limits', domain, name]),
-      );
-    }
+    for (const name of LIMIT_NAMES)
+      for (const query of [name, name.toUpperCase()]) {
+        const { suggestions, hasDefault } = await findSuggestions(query, sources);
+        const first = suggestions.slice(0, DOMAINS.length);
+        expect(first.map(({ view, params }) => [view, params.domain, params.search])).toEqual(
+          DOMAINS.map((domain) => ['limits', domain, name]),
+        );
+        expect(hasDefault).toBe(true);
+      }
     await replica.stop();
   }
+});
+
+const TENANTS = `domain: shop
+descriptors:
+  - key: tenant
+    rate_limit: { name: per-tenant, unit: year, requests_per_unit: 2 }
+    descriptors:
+      - { key: user, rate_limit: { name: per-user, unit: year, requests_per_unit: 9 } }
+`;
+
+/** The tenant's limit has rejected `tenant=acme,user=bob`. */
+async function startTenants(env = {}) {
+  const replica = await startAdminReplica({ files: { 'shop.yaml': TENANTS }, env });
+  for (let sent = 0; sent < 3; sent += 1)
+    await replica.json(formatRequest('shop', 'tenant=acme + tenant=acme,user=bob'));
+  const sources = { ...connect(replica.url, ['shop']), customerApi: null };
+  /** Returns the page that Enter opens, and the titles of one rank. */
+  const search = async (query: string, replaced: Partial<SearchSources> = {}) => {
+    const result = await findSuggestions(query, { ...sources, ...replaced });
+    const { suggestions, hasDefault } = result;
+    const list = (wanted: Rank): string[] =>
+      suggestions.filter(({ rank }) => rank === wanted).map(({ title }) => title);
+    return { ...result, list, opened: hasDefault ? suggestions[0]?.params.descriptor : null };
+  };
+  return { replica, search };
+}
+
+test('a rejection or an override finds a descriptor with a second open value', async () => {
+  const { replica, search } = await startTenants();
+  const bob = await search('bob');
+  expect([bob.opened, bob.list(Rank.IDLE)]).toEqual(['tenant=acme,user=bob', ['tenant=bob']]);
+  expect(bob.suggestions.map(({ title }) => title)).not.toContain('tenant=acme');
+  expect((await search('user=bob')).opened).toBe('tenant=acme,user=bob');
+  // The tenant has usage, but is not what was typed.
+  expect((await search('tenant=acme,usr=bob')).opened).toBeNull();
+  expect((await search('ann')).opened).toBeNull();
+  await replica.weir(
+    ...'override set shop tenant=bits,user=ann --scale 2 --reason test'.split(' '),
+  );
+  expect((await search('ann')).opened).toBe('tenant=bits,user=ann');
+});
+
+test('with hashed values, Enter opens a page that has no hash', async () => {
+  const folder = createLimitsDirectory({ 'hash.key': 'a secret of at least 16 bytes' });
+  const { search } = await startTenants({ VALUE_HASH_KEY_FILE: join(folder, 'hash.key') });
+  expect((await search('bob')).opened).toBe('user=bob');
+});
+
+test('without the rejections, Enter opens no client, and none is called idle', async () => {
+  const { replica, search } = await startTenants();
+  await replica.json(formatRequest('shop', 'tenant=bob'));
+  // The replica serves no methods under this path.
+  const baseUrl = new URL('/missing', replica.url).href;
+  const rejectionApi = createClient(RejectionService, createConnectTransport({ baseUrl }));
+  const [bob, ann] = [await search('bob', { rejectionApi }), await search('ann', { rejectionApi })];
+  expect([bob.opened, bob.list(Rank.USED), bob.failures.length]).toEqual([null, ['tenant=bob'], 1]);
+  expect(ann.list(Rank.IDLE)).toEqual([]);
+  expect(ann.list(Rank.UNKNOWN)).toContain('tenant=ann');
 });
 
 test.each([
@@ -137,30 +176,51 @@ test.each([
   expect(stripPort(text)).toBe(expected);
 });
 
-const { IDLE, KNOWN, UNKNOWN, USED } = Activity;
+const { IDLE, KNOWN, REJECTED, UNKNOWN, USED } = Rank;
 
-function suggest(title: string, text: string, activity: Activity): Suggestion {
-  const [params, match] = [{ domain: 'shop', descriptor: title }, matchClient(title, text)];
-  return { view: 'customer', params, title, detail: '', match, activity };
+function rankClients(
+  text: string,
+  clients: Readonly<Record<string, Rank>>,
+  request: string[] = [],
+) {
+  const found = Object.entries(clients).map(([title, state]) => ({
+    ...suggestClient('shop', title, text, { detail: '', rank: state }),
+    request,
+  }));
+  return rankSuggestions(found, text);
 }
 
-test('idle clients under many keys do not hide a partial match', () => {
-  const guesses = Array.from('abcde', (key) => suggest(`${key}=ac`, 'ac', IDLE));
-  const { suggestions } = rankSuggestions([suggest('a=acme', 'ac', KNOWN), ...guesses], 'ac');
-  expect(suggestions.map(({ title }) => title).join(' ')).toBe('a=ac b=ac c=ac a=acme d=ac e=ac');
+test('guesses follow the partial matches, which follow the evidence', () => {
+  const { suggestions } = rankClients('ac', { 'a=ac': IDLE, 'a=acme': USED, 'b=ac': KNOWN });
+  expect(suggestions.map(({ title }) => title)).toEqual(['b=ac', 'a=acme', 'a=ac']);
 });
 
 test.each([
-  ['the only known client', { 'user=ACME': IDLE, 'user=acme': KNOWN }, 'user=acme'],
-  ['an exact client with usage', { 'user=ACME': USED, 'user=acme': KNOWN }, 'user=ACME'],
-  ['an unreadable exact client', { 'user=ACME': UNKNOWN, 'user=acme': KNOWN }, 'user=ACME'],
-  ['neither of two', { 'user=ACME': IDLE, 'user=acme': KNOWN, 'user=Acme': KNOWN }, 'user=ACME'],
-  ['no part of a client', { 'user=acme,path=/': KNOWN }, undefined],
-  ['no longer name', { 'user=acme-corp': KNOWN }, undefined],
-])('in another letter case, Enter opens %s', (_name, clients, expected) => {
-  const found = Object.entries(clients).map(([title, activity]) =>
-    suggest(title, 'ACME', activity),
+  ['evidence before a guess', { 'tenant=ann': IDLE, 'tenant=a,user=ann': REJECTED }, 1],
+  ['the shorter descriptor', { 'user=ann,route=export': REJECTED, 'user=ann': USED }, 1],
+  ['no idle shorter descriptor', { 'user=ann,route=export': REJECTED, 'user=ann': IDLE }, 0],
+  ['neither of two tenants', { 'tenant=a,user=ann': REJECTED, 'tenant=b,user=ann': KNOWN }, null],
+  ['neither of two keys', { 'tenant=ann': USED, 'tenant=a,user=ann': REJECTED }, null],
+  ['no guess', { 'user=ann': IDLE }, null],
+  ['no client whose usage is unknown', { 'user=ann': UNKNOWN }, null],
+  ['no other letter case', { 'user=ann': IDLE, 'user=Ann': REJECTED }, null],
+  ['no longer name', { 'user=anna': REJECTED }, null],
+])('after an ID, Enter opens %s', (_name, clients, expected) => {
+  const { suggestions, hasDefault } = rankClients('ann', clients);
+  expect(hasDefault ? Object.keys(clients).indexOf(suggestions[0]?.title ?? '') : null).toBe(
+    expected,
   );
-  const { suggestions } = rankSuggestions(promoteOtherCase(found, 'ACME'), 'ACME');
-  expect(suggestions.slice(0, 1).find(isSafeDefault)?.title).toBe(expected);
+});
+
+test('the descriptors of one request, and the forms of one address, are one client', () => {
+  const ofRequest = { 'user=ann': USED, 'login=ann': REJECTED };
+  const ofAddress = {
+    'remote_address=192.0.2.1': USED,
+    'a=b,masked_remote_address=192.0.2.0/24': REJECTED,
+  };
+  for (const [ranking, title] of [
+    [rankClients('ann', ofRequest, Object.keys(ofRequest)), 'login=ann'],
+    [rankClients('192.0.2.1', ofAddress), 'a=b,masked_remote_address=192.0.2.0/24'],
+  ] as const)
+    expect([ranking.hasDefault, ranking.suggestions[0]?.title]).toEqual([true, title]);
 });

@@ -160,7 +160,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
         expect([verdict.split(/[:, ]/)[0], (await request()).status]).toEqual([title, status]);
         return verdict;
       };
-      expect(await compare('Allowed', 200)).toContain('5 left');
+      expect(await compare('No', 200)).toMatch(/^No traffic seen: .*5 left/);
       await envoy.statuses(29, '/', { 'x-user-id': 'ann' });
       expect(await compare('Rejected', 429)).toContain('5/day');
       const raise = await change('Override limit');
@@ -269,9 +269,22 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       expect((await send('shop', request)).status).toBe(200);
     });
 
-    test('makes no claim about a shared limit in the same request', async () => {
+    test('names a shared limit that rejects the same requests, and warns that a raise will not help', async () => {
       expect((await send('shop', 'user=shared + path=/checkout', 3)).status).toBe(429);
-      expect(await openClient('shop', 'user=shared')).toMatch(/^Allowed: .*another descriptor/i);
+      expect(await searchAndOpen('shared')).toMatch(
+        /^Another limit rejects these requests: path=\/checkout is rejected/,
+      );
+      await audit();
+      expectWarning(await change('Override limit'), /path=\/checkout .*rejected/);
+      await page.locator('.verdict.warning').getByRole('link', { name: '/checkout' }).click();
+      await page.locator('.verdict.bad').waitFor();
+    });
+
+    test('is not green without traffic, and names the client that an override may mean', async () => {
+      expect((await send('shop', 'tenant=bits,endpoint=eve', 4)).status).toBe(429);
+      expect(await openClient('shop', 'tenant=eve')).toMatch(/^No traffic seen/);
+      await page.locator('.verdict.neutral').waitFor();
+      expectWarning(await change('Override limit'), /you may mean tenant=bits,endpoint=eve/);
     });
 
     test('shows that the login limit rejects an address', async () => {

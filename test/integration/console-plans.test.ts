@@ -78,7 +78,7 @@ describeWithChromium('plans in the console', (chromiumPath) => {
     await page.getByRole('heading', { name: 'customer=acme', exact: true }).waitFor();
     await see('by the limit tokens (100/month)');
     await page.getByRole('link', { name: /requests/ }).click();
-    await see('Another limit rejects this customer');
+    await see('Another limit rejects these requests');
     await change('Change plan', { Plan: 'pro' }, 'tokens: 1,000/month');
     expect(await shop.send(0, TOKENS)).toBe(200);
     expect((await shop.run('customer list shop')).split('\n').slice(1)).toEqual([

@@ -5,6 +5,7 @@ import {
   formatMasked,
   isAddressKey,
   isMaskOf,
+  listAddressForms,
   MASKED_KEY,
 } from '../../core/envoy-addresses.ts';
 import { OperationError } from '../../core/operation-error.ts';
@@ -17,12 +18,15 @@ import type { RuleNode } from '../../core/rules/rule-node.ts';
 import { isWildcard } from '../../core/rules/wildcard.ts';
 import { isExemptingRule } from '../../core/verdict/lifting-rules.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
+import { appliesToDomain } from '../../customers/overrides/override-set.ts';
 import { findCoveredRules } from '../../customers/records/covered-rules.ts';
 import { pace } from '../../runtime/pacer.ts';
+import type { ReadContext } from '../access/context.ts';
 import { applyMasks, type FoundDescriptor, type TrafficContext } from './traffic-evidence.ts';
 
 /** Reading the counters of each descriptor takes a call to Redis. */
 const DESCRIPTORS_MAX = 50;
+const OVERRIDDEN_MAX = 10;
 /** A longer `values` list is treated like a rule for any value. */
 const LISTED_VALUES_MAX = 5;
 const SUGGESTIONS_MAX = 2;
@@ -54,6 +58,33 @@ export async function searchDescriptors(
   if (isCustomerId && findCoveredRules(rules, customer).length > 0)
     found.push({ entries: [customer] });
   return { found: deduplicate(found), isTruncated: results.some(({ isTruncated }) => isTruncated) };
+}
+
+/** Marks the descriptors that have an override, and adds those with the text as a value, which may have other open values. */
+export function addOverridden(
+  { overrides, ruleSource }: Pick<ReadContext, 'overrides' | 'ruleSource'>,
+  domain: string,
+  text: string,
+  found: readonly FoundDescriptor[],
+): (FoundDescriptor & { readonly hasOverride: boolean })[] {
+  const forms = listAddressForms(text);
+  const values = new Set([
+    ...forms,
+    ...found.flatMap(({ entries }) => entries.at(-1)?.value ?? []),
+  ]);
+  const overridden = overrides.set.overrides.flatMap((override) => {
+    const entries = (override.what.kind !== 'force' && override.what.descriptor) || [];
+    const isRelated = entries.some(({ key, value }) => key !== '*' && values.has(value));
+    return isRelated && appliesToDomain(override, domain, ruleSource.current) ? { entries } : [];
+  });
+  const texts = new Set(overridden.map(({ entries }) => formatDescriptor(entries)));
+  const added = overridden
+    .filter(({ entries }) => entries.some(({ value }) => forms.includes(value)))
+    .slice(0, OVERRIDDEN_MAX);
+  return deduplicate([...found, ...added]).map((item) => ({
+    ...item,
+    hasOverride: texts.has(formatDescriptor(item.entries)),
+  }));
 }
 
 /** Returns the descriptors that use the most sought entries. */

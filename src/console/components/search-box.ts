@@ -1,25 +1,24 @@
 /** The search field in the top bar, an ARIA combobox. The `/` key focuses it. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { RefusedKey } from '../../gen/weir/admin/v1/admin_pb.ts';
-import { customerApi, describeError, ruleApi } from '../api.ts';
+import { customerApi, describeError, rejectionApi, ruleApi } from '../api.ts';
 import { el } from '../element.ts';
 import { useDebounced, usePoll } from '../polling.ts';
 import { formatLink } from '../route.ts';
 import { findSuggestions, type SearchResult } from '../search/find-suggestions.ts';
-import { isSafeDefault, type Suggestion } from '../search/ranking.ts';
+import { hasEvidence, Rank, type Suggestion } from '../search/ranking.ts';
 import { useSession } from '../session.ts';
 import { renderIcon } from './icons.ts';
 import { VERBATIM_INPUT } from './layout.ts';
 
-export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JSX.Element {
+export function SearchBox(): JSX.Element {
   const input = useRef<HTMLInputElement>(null);
   const [text, setText] = useState('');
   const [isFocused, setFocused] = useState(false);
   const [chosenIndex, setChosenIndex] = useState<number | null>(null);
   // Remembers that Enter was pressed, because the suggestions may not have arrived yet.
   const [isSubmitted, setSubmitted] = useState(false);
-  const result = useSearch(text.trim(), rejected);
+  const result = useSearch(text.trim(), isSubmitted);
   const suggestions = result?.suggestions ?? [];
   const changeText = (value: string): void => {
     setText(value);
@@ -30,7 +29,7 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
     changeText('');
     location.hash = formatLink(view, params);
   };
-  const activeIndex = chosenIndex ?? (suggestions.slice(0, 1).some(isSafeDefault) ? 0 : -1);
+  const activeIndex = chosenIndex ?? (result?.hasDefault ? 0 : -1);
   const active = suggestions[activeIndex];
   useEffect(() => {
     if (!isSubmitted || result === undefined) return;
@@ -52,7 +51,6 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
   };
   const isOpen = isFocused && text.trim() !== '';
   const hasList = isOpen && suggestions.length > 0;
-  const status = describeStatus(result, active);
   return el(
     'div.search',
     renderIcon('search'),
@@ -78,20 +76,21 @@ export function SearchBox({ rejected }: { rejected: readonly RefusedKey[] }): JS
       el(
         'div.suggestions',
         hasList && renderSuggestions(suggestions, activeIndex, open),
-        status && el('p.muted', status),
+        describeStatus(result).map((sentence) => el('p.muted', sentence)),
       ),
   );
 }
 
-/** Returns undefined until the result for `text` has arrived. */
-function useSearch(text: string, rejected: readonly RefusedKey[]): SearchResult | undefined {
-  const query = useDebounced(text);
-  const { domains, hasCustomerStore } = useSession().caller;
+/** Returns undefined until the result for `text` has arrived. After Enter, it does not wait for a pause in typing. */
+function useSearch(text: string, isSubmitted: boolean): SearchResult | undefined {
+  const query = useDebounced(text, isSubmitted ? 0 : undefined);
+  const { domains, customerKeys, hasCustomerStore } = useSession().caller;
   const sources = {
     domains,
+    customerKeys,
     ruleApi,
+    rejectionApi,
     customerApi: hasCustomerStore ? customerApi : null,
-    rejected,
   };
   const { data } = usePoll(
     async (signal) => (query === '' ? undefined : findSuggestions(query, { ...sources, signal })),
@@ -101,16 +100,17 @@ function useSearch(text: string, rejected: readonly RefusedKey[]): SearchResult 
   return query === text ? data : undefined;
 }
 
-function describeStatus(
-  result: SearchResult | undefined,
-  active: Suggestion | undefined,
-): string | null {
-  if (result === undefined) return 'Searching…';
-  const { suggestions, failures, problem } = result;
-  if (failures.length > 0) return describeError(failures[0]);
+function describeStatus(result: SearchResult | undefined): string[] {
+  if (result === undefined) return ['Searching…'];
+  const { suggestions, hasDefault, failures, problems } = result;
+  if (failures.length > 0) return [`Incomplete: ${describeError(failures[0])}`, ...problems];
+  if (hasDefault) return [...problems];
   if (suggestions.length === 0)
-    return problem ?? 'No matches. Try an ID, an IP address, a rule or key=value.';
-  return active === undefined ? `No exact match. ${problem ?? 'Choose a suggestion.'}` : problem;
+    return ['No matches. Try an ID, an IP address, a rule or key=value.', ...problems];
+  const advice = suggestions.some(hasEvidence)
+    ? 'Several clients have this value. Choose one.'
+    : 'No known client has exactly this value. Choose a suggestion.';
+  return [advice, ...problems];
 }
 
 function renderSuggestions(
@@ -118,22 +118,37 @@ function renderSuggestions(
   activeIndex: number,
   open: (suggestion: Suggestion) => void,
 ): JSX.Element {
-  const options = suggestions.map((suggestion, index) =>
+  const renderOption = ([index, suggestion]: [number, Suggestion]): JSX.Element =>
     el(
       'li',
       {
         id: `suggestion-${index}`,
         role: 'option',
         'aria-selected': index === activeIndex,
-        // The field must keep the focus, or the list would close before the click.
-        onMouseDown: (event) => event.preventDefault(),
         onClick: () => open(suggestion),
       },
       el('span.name', suggestion.title),
       el('small', `${suggestion.params.domain} · ${suggestion.detail}`),
-    ),
+    );
+  const renderGroup = (label: string, isIncluded: (rank: Rank) => boolean, hasHeading = true) => {
+    const options = [...suggestions.entries()].filter(([, { rank }]) => isIncluded(rank));
+    const heading = hasHeading && el('li.heading', { role: 'presentation' }, label);
+    const props = { role: 'group', 'aria-label': label } as const;
+    return options.length > 0 && el('ul', props, heading, options.map(renderOption));
+  };
+  return el(
+    'div',
+    {
+      id: 'suggestions',
+      role: 'listbox',
+      'aria-label': 'Suggestions',
+      // The field must keep the focus, or the list would close before the click.
+      onMouseDown: (event) => event.preventDefault(),
+    },
+    renderGroup('Matches', (rank) => rank <= Rank.MORE, false),
+    renderGroup('Traffic unknown', (rank) => rank === Rank.UNKNOWN),
+    renderGroup('No traffic seen', (rank) => rank === Rank.IDLE),
   );
-  return el('ul', { id: 'suggestions', role: 'listbox', 'aria-label': 'Suggestions' }, options);
 }
 
 function useSlashKey(focus: () => void): void {

@@ -1,43 +1,57 @@
 /** Suggests console pages for a search query, such as `acme`, `api acme`, `192.0.2.7` or `customer=acme`. */
 import type { Client } from '@connectrpc/connect';
-import { parseNetwork } from '../../core/rules/networks.ts';
-import { formatDescriptor, parseDescriptor } from '../../core/rules/parse-descriptor.ts';
-import type { RefusedKey } from '../../gen/weir/admin/v1/admin_pb.ts';
+import { isAddressKey } from '../../core/envoy-addresses.ts';
 import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
-import type { FoundDescriptor, Rule, RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
-import { formatRecord, groupDigits } from '../format.ts';
+import type { RejectionService } from '../../gen/weir/admin/v1/rejection_pb.ts';
+import type { Rule, RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
+import { formatRecord, groupDigits, listRejectionGaps } from '../format.ts';
 import { extractValue, splitDomain } from './query.ts';
 import {
-  Activity,
-  Match,
-  matchClient,
-  matchPartially,
-  promoteOtherCase,
+  hasEvidence,
+  listEntries,
+  Rank,
+  type Ranking,
+  rankName,
+  rankPartialMatch,
   rankSuggestions,
   type Suggestion,
 } from './ranking.ts';
+import {
+  suggestClient,
+  suggestCustomer,
+  suggestDescriptor,
+  suggestRejected,
+} from './suggest-clients.ts';
 
-/** These limit the API calls of one search. The API lists exact matches first. */
+/** Rules and counters take calls for each domain. Rejections and records are searched in all domains at once. */
 const DOMAINS_SEARCHED_MAX = 8;
+/** The API lists exact matches first. */
 const RULES_PER_DOMAIN = 5;
 const RECORDS_MAX = 10;
-const ADDRESS_ENTRY = /(?:^|,)(?:masked_)?remote_address=/;
 
 export interface SearchSources {
   readonly domains: readonly string[];
+  readonly customerKeys: Readonly<Record<string, string>>;
   readonly ruleApi: Client<typeof RuleService>;
+  readonly rejectionApi: Client<typeof RejectionService>;
   /** Null if there is no store for customer records. */
   readonly customerApi: Client<typeof CustomerService> | null;
-  readonly rejected: readonly RefusedKey[];
   readonly signal: AbortSignal;
 }
 
-export interface SearchResult {
-  readonly suggestions: readonly Suggestion[];
+export interface SearchResult extends Omit<Ranking, 'isCut'> {
   /** The errors of the calls that failed. */
   readonly failures: readonly unknown[];
-  /** Why else suggestions may be missing, or null. */
-  readonly problem: string | null;
+  /** One sentence for each other reason why suggestions may be missing. */
+  readonly problems: readonly string[];
+}
+
+/** One search in progress. Its calls add to `gaps` and `failures`. */
+interface Search extends SearchSources {
+  /** Why rejections may be missing. */
+  readonly gaps: Set<string>;
+  readonly failures: unknown[];
+  lacksRejections: boolean;
 }
 
 export async function findSuggestions(
@@ -48,42 +62,40 @@ export async function findSuggestions(
   const text = extractValue(typed);
   const domains = named === '' ? sources.domains : [named];
   const searched = domains.slice(0, DOMAINS_SEARCHED_MAX);
-  const failures: unknown[] = [];
-  const searches = [
-    findRecords(sources, named, text),
+  const search: Search = { ...sources, gaps: new Set(), failures: [], lacksRejections: false };
+  const { gaps, failures } = search;
+  // An address with a port can also be a value, such as that of an upstream.
+  const values = [...new Set([text, typed.replace(/^\*=(?=.)/, '')])];
+  const calls = [
+    ...values.map((value) => findRejections(search, named, value)),
+    findRecords(search, named, text),
     ...searched.flatMap((domain) => [
-      findRules(sources, domain, text),
-      findClients(sources, domain, text, domains.length === 1),
-      // An address with a port can also be a value, such as that of an upstream.
-      ...(typed === text ? [] : [findClients(sources, domain, typed, false).then(dropIdle)]),
+      findRules(search, domain, text),
+      ...values.map((value) => findClients(search, domain, value, domains.length === 1)),
     ]),
   ];
   const noteFailure = (error: unknown): never[] => {
     failures.push(error);
     return [];
   };
-  const found = await Promise.all(searches.map((search) => search.catch(noteFailure)));
-  const all = [
-    ...findDomains(sources.domains, query),
-    ...findRejected(sources.rejected, domains, text),
-    ...found.flat(),
-  ];
-  const isComplete = failures.length === 0 && searched.length === domains.length;
-  const { suggestions, isCut } = rankSuggestions(
-    isComplete ? promoteOtherCase(all, text) : all,
-    text,
+  const found = (await Promise.all(calls.map((call) => call.catch(noteFailure)))).flat();
+  const customers = found.flatMap((item) =>
+    suggestCustomer(item, sources.customerKeys[item.params.domain], text),
   );
-  const problem =
-    domains.length > searched.length
-      ? 'Some domains were not searched. To search one domain, type its name first.'
-      : isCut
-        ? 'There are more matches. Type more to narrow the search.'
-        : null;
-  return { suggestions, failures, problem };
-}
-
-function dropIdle(suggestions: readonly Suggestion[]): Suggestion[] {
-  return suggestions.filter(({ activity }) => activity <= Activity.KNOWN);
+  const isComplete = gaps.size + failures.length === 0;
+  const all = [...findDomains(sources.domains, query), ...found, ...customers].map((item) =>
+    item.rank === Rank.IDLE && !isComplete ? { ...item, rank: Rank.UNKNOWN } : item,
+  );
+  const { suggestions, hasDefault, isCut } = rankSuggestions(all, text);
+  const problems = [
+    ...gaps,
+    domains.length > searched.length &&
+      `Limits and usage were searched in ${searched.length} of ${domains.length} domains. To search one domain, type its name first.`,
+    isCut && 'There are more matches. Type more to narrow the search.',
+  ].filter((problem) => problem !== false);
+  // Without the rejections, the one client that was found may be a namesake of the rejected one.
+  const isInDoubt = search.lacksRejections && suggestions.slice(0, 1).some(hasEvidence);
+  return { suggestions, hasDefault: hasDefault && !isInDoubt, failures, problems };
 }
 
 function findDomains(domains: readonly string[], query: string): Suggestion[] {
@@ -94,30 +106,32 @@ function findDomains(domains: readonly string[], query: string): Suggestion[] {
       params: { domain },
       title: domain,
       detail: 'Domain',
-      match: domain === query ? Match.NAME : matchPartially([domain], query),
-      activity: Activity.KNOWN,
+      rank: rankName(domain, query),
     }));
 }
 
-function findRejected(
-  rejected: readonly RefusedKey[],
-  domains: readonly string[],
+/** `domain` is '' for all domains, which the API accepts only for a value. */
+async function findRejections(
+  search: Search,
+  domain: string,
   text: string,
-): Suggestion[] {
-  const state = { detail: 'Rejected now', activity: Activity.REJECTED };
-  return rejected.flatMap(({ target }) => {
-    const descriptor = formatDescriptor(target?.entries ?? []);
-    const isMatch =
-      target !== undefined &&
-      domains.includes(target.domain) &&
-      descriptor.toLowerCase().includes(text.toLowerCase());
-    return isMatch ? [suggestClient(target.domain, descriptor, text, state)] : [];
-  });
+  field: 'value' | 'descriptor' = 'value',
+): Promise<Suggestion[]> {
+  const { rejectionApi, signal } = search;
+  try {
+    const response = await rejectionApi.listRejections({ domain, [field]: text }, { signal });
+    for (const gap of listRejectionGaps(response)) search.gaps.add(gap);
+    return response.rejections.flatMap((rejection) => suggestRejected(rejection, text));
+  } catch (error) {
+    search.lacksRejections = true;
+    search.failures.push(error);
+    return [];
+  }
 }
 
 /** `domain` is '' for all domains. */
 async function findRecords(
-  { customerApi, signal }: SearchSources,
+  { customerApi, signal }: Search,
   domain: string,
   search: string,
 ): Promise<Suggestion[]> {
@@ -127,7 +141,7 @@ async function findRecords(
     { signal },
   );
   return customers.flatMap((customer) => {
-    const state = { detail: formatRecord(customer.summary), activity: Activity.KNOWN };
+    const state = { detail: formatRecord(customer.summary), rank: Rank.KNOWN };
     const more = suggestMore('customers', { domain: customer.domain, search }, 'Customers');
     const client = suggestClient(customer.domain, customer.descriptor, search, state);
     return nextPageToken === '' ? [client] : [client, more];
@@ -135,7 +149,7 @@ async function findRecords(
 }
 
 async function findRules(
-  { ruleApi, signal }: SearchSources,
+  { ruleApi, signal }: Search,
   domain: string,
   search: string,
 ): Promise<Suggestion[]> {
@@ -149,19 +163,17 @@ async function findRules(
       params: { domain, search: rule.name || rule.path },
       title: rule.name === '' ? rule.descriptor : `${rule.descriptor} (${rule.name})`,
       detail: `Rule, ${groupDigits(rule.allows) || 'unlimited'}`,
-      match: matchRule(rule, search),
-      activity: Activity.KNOWN,
+      rank: rankRule(rule, search),
     }),
   );
   const more = suggestMore('limits', { domain, search }, 'Limits');
   return nextPageToken === '' ? found : [...found, more];
 }
 
-function matchRule({ displayName, path, descriptor }: Rule, text: string): Match {
-  if (text === displayName || text === path) return Match.NAME;
-  const entries = parseDescriptor(descriptor)?.entries ?? [];
-  const parts = [descriptor, ...entries.flatMap(({ key, value }) => [key, value])];
-  return parts.includes(text) ? Match.EXACT : matchPartially([displayName, ...parts], text);
+function rankRule({ displayName, path, descriptor }: Rule, text: string): Rank {
+  const parts = listEntries(descriptor).flatMap(({ key, value }) => [key, value]);
+  const ofNames = [displayName, path].map((name) => rankName(name, text));
+  return Math.min(...ofNames, rankPartialMatch([descriptor, ...parts], text)) as Rank;
 }
 
 function suggestMore(
@@ -170,35 +182,34 @@ function suggestMore(
   noun: string,
 ): Suggestion {
   const title = `${noun} containing “${params.search}”`;
-  return { view, params, title, detail: 'Search all', match: Match.MORE, activity: Activity.KNOWN };
+  return { view, params, title, detail: 'Search all', rank: Rank.MORE };
 }
 
-/** Finds the descriptors under which the text could be counted. */
+/** Finds the descriptors under which the text could be counted, which include those of clients that were never rejected. */
 async function findClients(
-  { ruleApi, signal }: SearchSources,
+  search: Search,
   domain: string,
   text: string,
   isOnlyDomain: boolean,
 ): Promise<Suggestion[]> {
-  const { descriptors, isTruncated } = await ruleApi.findDescriptors(
+  const { descriptors, isTruncated } = await search.ruleApi.findDescriptors(
     { domain, search: text },
-    { signal },
+    { signal: search.signal },
   );
-  // Without usage, a descriptor such as `user=192.0.2.7` or `user=path=/a` is probably not what the operator means.
-  const hasAddress = descriptors.some(({ descriptor }) => ADDRESS_ENTRY.test(descriptor));
-  const isPlausible = ({ descriptor }: FoundDescriptor): boolean =>
-    hasAddress
-      ? ADDRESS_ENTRY.test(descriptor)
-      : !(text.includes('=') && descriptor.includes(`=${text}`));
   const clients = descriptors
-    .filter((found) => isPlausible(found) || describeState(found).activity <= Activity.USED)
-    .map((found) => suggestDescriptor(domain, found, text));
-  // The descriptor's page explains why it has no limit or matches no request.
-  if (text.includes('=') && parseDescriptor(text) !== null && (isOnlyDomain || clients.length > 0))
-    clients.push({
-      ...suggestClient(domain, text, text, { detail: 'As typed', activity: Activity.NONE }),
-      match: Match.EXACT,
-    });
+    .map((found) => suggestDescriptor(domain, found, text))
+    .sort((a, b) => Number(hasAddress(b)) - Number(hasAddress(a)));
+  const typed = text.includes('=') ? listEntries(text) : [];
+  const hasKey = ({ title }: Suggestion): boolean =>
+    listEntries(title).some(({ key }) => typed.some((entry) => entry.key === key));
+  if (typed.length > 0 && (isOnlyDomain || clients.some(hasKey))) {
+    // The descriptor's page explains why it has no limit or matches no request.
+    if (!clients.some(({ title }) => title === text))
+      clients.unshift(
+        suggestClient(domain, text, text, { detail: 'As typed', rank: Rank.UNKNOWN }),
+      );
+    clients.push(...(await findRejections(search, domain, text, 'descriptor')));
+  }
   if (isTruncated)
     clients.push({
       ...suggestMore('limits', { domain, search: '' }, ''),
@@ -208,64 +219,6 @@ async function findClients(
   return clients;
 }
 
-function suggestDescriptor(domain: string, found: FoundDescriptor, text: string): Suggestion {
-  const { descriptor, isPartial } = found;
-  if (!isPartial) {
-    const match = descriptor === text ? Match.NAME : Match.EXACT;
-    const state = describeState(found);
-    // For an address, an idle `user=192.0.2.7` in one domain comes after the address limit of another.
-    const isGuess =
-      state.activity > Activity.USED &&
-      parseNetwork(text) !== null &&
-      !ADDRESS_ENTRY.test(descriptor);
-    const activity = isGuess ? Activity.NONE : state.activity;
-    return { ...suggestClient(domain, descriptor, text, state), match, activity };
-  }
-  const entries = parseDescriptor(descriptor)?.entries ?? [];
-  return {
-    view: 'live',
-    params: { domain, descriptor },
-    title: formatDescriptor(entries.map(({ key, value }) => ({ key, value: value || '…' }))),
-    detail: 'Watch live',
-    match: Match.WORD,
-    activity: Activity.NONE,
-  };
-}
-
-type State = Pick<Suggestion, 'detail' | 'activity'>;
-
-function describeState({ counters, assumedPrefixLength }: FoundDescriptor): State {
-  const enforced = counters.filter(({ isTrial }) => !isTrial);
-  const isUsed = counters.some(({ used = 0 }) => used > 0);
-  const isUnknown = counters.some(({ used, isLeased }) => used === undefined && !isLeased);
-  // A block by value applies under every key, so it does not show under which key the client sends requests.
-  const states: readonly (readonly [boolean, string, Activity])[] = [
-    [
-      enforced.some(({ isBlocked }) => isBlocked),
-      'Blocked',
-      isUsed ? Activity.USED : Activity.KNOWN,
-    ],
-    [enforced.some(({ blockedUntil }) => blockedUntil), 'Locked out', Activity.LOCKED_OUT],
-    [
-      enforced.some(({ isOver }) => isOver),
-      'Over the limit',
-      isUsed ? Activity.REJECTED : Activity.IDLE,
-    ],
-    [isUsed, 'Has usage', Activity.USED],
-    [isUnknown, 'Usage is unknown', Activity.UNKNOWN],
-    [counters.length === 0, 'No limit of its own', Activity.IDLE],
-  ];
-  const [, state, activity = Activity.IDLE] = states.find(([applies]) => applies) ?? [];
-  const assumption =
-    assumedPrefixLength !== undefined &&
-    `Assumes /${assumedPrefixLength}${isUnknown ? '' : ': no traffic shows the mask'}`;
-  return {
-    detail: [state, assumption].filter(Boolean).join(' · ') || 'No current usage',
-    activity,
-  };
-}
-
-function suggestClient(domain: string, descriptor: string, text: string, state: State): Suggestion {
-  const match = matchClient(descriptor, text);
-  return { view: 'customer', params: { domain, descriptor }, title: descriptor, match, ...state };
+function hasAddress({ title }: Suggestion): boolean {
+  return listEntries(title).some(({ key }) => isAddressKey(key));
 }

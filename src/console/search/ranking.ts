@@ -1,39 +1,33 @@
-/** Orders suggestions by how well they match the text, and only then by activity. */
-import { isAddressKey, listAddressForms } from '../../core/envoy-addresses.ts';
+/** Orders suggestions by evidence, and selects the one that Enter opens. */
+import { coversValue, isAddressKey, listAddressForms } from '../../core/envoy-addresses.ts';
+import { parseNetwork } from '../../core/rules/networks.ts';
 import { parseDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Entry } from '../../core/rules/request.ts';
 
-/** The list has this many partial matches at most. Exact matches are never cut. */
+/** The list has this many partial matches at most. Other suggestions are never cut. */
 const PARTIAL_MATCHES_MAX = 10;
-/** Any text is an idle client of each rule for any value. The rest of these follow the partial matches, which exist. */
-const LEADING_GUESSES_MAX = 3;
 
 /** Best first. */
-export const Match = {
-  /** The text is the name of a domain or a limit, or a whole descriptor. */
+export const Rank = {
+  /** The text is the name of a domain or a limit. */
   NAME: 0,
-  /** The text is the client's ID or address, or a key or value of a rule. */
-  EXACT: 1,
-  /** The text is one of several values that identify the client, or differs from a name only in letter case. */
-  WORD: 2,
-  PREFIX: 3,
-  SUBSTRING: 4,
-  /** A link to more results, which is never cut. */
-  MORE: 5,
+  NAME_IN_OTHER_CASE: 1,
+  /** The four kinds of evidence that a client with exactly this value exists. `KNOWN` is a record or an override. */
+  LOCKED_OUT: 2,
+  REJECTED: 3,
+  USED: 4,
+  KNOWN: 5,
+  /** Partial matches. `WORD` is a key or value of a rule, or a client's value in another letter case. */
+  WORD: 6,
+  PREFIX: 7,
+  SUBSTRING: 8,
+  /** A link to more results. */
+  MORE: 9,
+  /** Guesses: a rule for any value makes every text a descriptor. `IDLE` requires that all evidence could be read. */
+  UNKNOWN: 10,
+  IDLE: 11,
 } as const;
-export type Match = (typeof Match)[keyof typeof Match];
-
-/** Most relevant first. `KNOWN` is a rule, a domain, or a client with a record or a block. */
-export const Activity = {
-  LOCKED_OUT: 0,
-  REJECTED: 1,
-  USED: 2,
-  KNOWN: 3,
-  UNKNOWN: 4,
-  IDLE: 5,
-  NONE: 6,
-} as const;
-export type Activity = (typeof Activity)[keyof typeof Activity];
+export type Rank = (typeof Rank)[keyof typeof Rank];
 
 export interface Suggestion {
   readonly view: 'customer' | 'customers' | 'limits' | 'live';
@@ -44,129 +38,93 @@ export interface Suggestion {
   };
   readonly title: string;
   readonly detail: string;
-  readonly match: Match;
-  readonly activity: Activity;
+  readonly rank: Rank;
+  /** The descriptors of the client's latest rejected request. */
+  readonly request?: readonly string[];
 }
 
-/** Whether Enter may open the suggestion unseen. A client's page has a Block button, so its name must match exactly. */
-export function isSafeDefault({ view, match }: Suggestion): boolean {
-  return view !== 'customer' || match <= Match.EXACT;
+export interface Ranking {
+  readonly suggestions: readonly Suggestion[];
+  /** Whether Enter may open the first suggestion unseen: it is a name, or the only client with evidence. */
+  readonly hasDefault: boolean;
+  readonly isCut: boolean;
 }
 
-/** Returns how well the best of `names` matches, if none is identical to the text. */
-export function matchPartially(names: readonly string[], text: string): Match {
+export function hasEvidence({ rank }: Pick<Suggestion, 'rank'>): boolean {
+  return rank >= Rank.LOCKED_OUT && rank <= Rank.KNOWN;
+}
+
+export function rankName(name: string, text: string): Rank {
+  if (name === text) return Rank.NAME;
+  const rank = rankPartialMatch([name], text);
+  return rank === Rank.WORD ? Rank.NAME_IN_OTHER_CASE : rank;
+}
+
+export function rankPartialMatch(names: readonly string[], text: string): Rank {
   const [needle, lowercase] = [text.toLowerCase(), names.map((name) => name.toLowerCase())];
-  if (lowercase.includes(needle)) return Match.WORD;
-  return lowercase.some((name) => name.startsWith(needle)) ? Match.PREFIX : Match.SUBSTRING;
+  if (lowercase.includes(needle)) return Rank.WORD;
+  return lowercase.some((name) => name.startsWith(needle)) ? Rank.PREFIX : Rank.SUBSTRING;
 }
 
-export function matchClient(descriptor: string, text: string): Match {
-  if (descriptor === text) return Match.NAME;
-  const values = listEntries(descriptor).map(({ value }) => value);
-  if (!listAddressForms(text).some((form) => values.includes(form)))
-    return matchPartially([descriptor, ...values], text);
-  return values.length === 1 ? Match.EXACT : Match.WORD;
+/** Evidence counts only for a descriptor that has the text exactly. */
+export function rankClient(descriptor: string, text: string, rank: Rank): Rank {
+  if (!hasEvidence({ rank }) || findSoughtEntries(descriptor, text).length > 0) return rank;
+  return rankPartialMatch([descriptor, ...listEntries(descriptor).map(({ value }) => value)], text);
 }
 
-/**
- * Treats `acme` as an exact match for `ACME` if it is the only such client, and nothing shows that a client `ACME` exists.
- * A rule for any value makes every text a client, so Enter would otherwise open a page whose Block stops nobody.
- */
-export function promoteOtherCase(
-  found: readonly Suggestion[],
-  text: string,
-): readonly Suggestion[] {
-  const clients = found.filter(
-    ({ view, activity }) => view === 'customer' && activity < Activity.IDLE,
+/** Returns the entries that have the text as their value or in their network, or all entries of a typed descriptor. */
+export function findSoughtEntries(descriptor: string, text: string): readonly Entry[] {
+  const [entries, forms] = [listEntries(descriptor), listAddressForms(text)];
+  const found = entries.filter(
+    ({ key, value }) => forms.includes(value) || (isAddressKey(key) && coversValue(value, text)),
   );
-  const twins = clients.filter(({ title }) => {
-    const [entry, second] = listEntries(title);
-    const names = second === undefined ? [title, entry?.value ?? ''] : [];
-    return names.some((name) => name.toLowerCase() === text.toLowerCase());
-  });
-  const pages = new Set(twins.map(({ params }) => JSON.stringify(params)));
-  const mayHaveOthers = found.some(({ view }) => view === 'customers');
-  if (pages.size !== 1 || mayHaveOthers || clients.some(({ match }) => match <= Match.EXACT))
-    return found;
-  return found.map((item) => (twins.includes(item) ? { ...item, match: Match.EXACT } : item));
+  const typed = text.includes('=') ? listEntries(text) : [];
+  return found.length === 0 && containsAll(entries, typed) ? typed : found;
 }
 
-/** Merges the suggestions for the same page, sorts them, and cuts the partial matches. */
-export function rankSuggestions(
-  found: readonly Suggestion[],
-  text: string,
-): { readonly suggestions: readonly Suggestion[]; readonly isCut: boolean } {
+/** Merges the suggestions for the same page, sorts them, and cuts the partial matches. Equals keep their order. */
+export function rankSuggestions(found: readonly Suggestion[], text: string): Ranking {
   const pages = new Map<string, Suggestion>();
-  for (const suggestion of found.toSorted((a, b) => a.activity - b.activity)) {
+  for (const suggestion of found.toSorted((a, b) => a.rank - b.rank)) {
     const key = JSON.stringify([suggestion.view, suggestion.params]);
-    const first = pages.get(key) ?? suggestion;
-    pages.set(key, { ...first, match: Math.min(first.match, suggestion.match) as Match });
+    if (!pages.has(key)) pages.set(key, suggestion);
   }
-  const merged = [...pages.values()].map((suggestion) => ({
-    suggestion,
-    entries: listEntries(suggestion.params.descriptor ?? ''),
-  }));
-  const ranked = merged
-    .map((item) => ({
-      ...item,
-      activity: inheritActivity(item, merged, text, true),
-      keyActivity: inheritActivity(item, merged, text, false),
-    }))
-    .sort(
-      (a, b) =>
-        a.suggestion.match - b.suggestion.match ||
-        a.activity - b.activity ||
-        a.entries.length - b.entries.length ||
-        a.keyActivity - b.keyActivity ||
-        matchClient(a.suggestion.title, text) - matchClient(b.suggestion.title, text),
-    );
-  const trailing = ranked
-    .filter(
-      ({ suggestion: { view, match }, activity }) =>
-        view === 'customer' && match === Match.EXACT && activity > Activity.KNOWN,
-    )
-    .filter(({ entries }) => !entries.some(({ key }) => isAddressKey(key)))
-    .slice(LEADING_GUESSES_MAX);
-  const sorted = [...ranked.filter((item) => !trailing.includes(item)), ...trailing].map(
-    ({ suggestion }) => suggestion,
-  );
-  const isPartial = ({ match }: Suggestion): boolean => match > Match.EXACT && match < Match.MORE;
-  const cut = new Set(sorted.filter(isPartial).slice(PARTIAL_MATCHES_MAX));
-  return { suggestions: sorted.filter((item) => !cut.has(item)), isCut: cut.size > 0 };
-}
-
-interface Parsed {
-  readonly suggestion: Suggestion;
-  readonly entries: readonly Entry[];
+  const sorted = [...pages.values()];
+  const isName = sorted[0] !== undefined && sorted[0].rank <= Rank.NAME_IN_OTHER_CASE;
+  const first = isName ? sorted[0] : findOnlyClient(sorted.filter(hasEvidence), text);
+  const partial = sorted.filter(({ rank }) => rank >= Rank.WORD && rank < Rank.MORE);
+  const cut = new Set(partial.slice(PARTIAL_MATCHES_MAX));
+  const rest = sorted.filter((item) => item !== first && !cut.has(item));
+  return {
+    suggestions: first === undefined ? rest : [first, ...rest],
+    hasDefault: first !== undefined,
+    isCut: cut.size > 0,
+  };
 }
 
 /**
- * A client is as active as its longer descriptors, and with `joinsForms` an address is as active as its other forms. So
- * the whole client comes first, and Enter does not lead to a block or a plan for only a part of its traffic.
+ * Returns the shortest descriptor that the strongest evidence contains, if all others belong to the same client. They do if
+ * they contain that descriptor, came in the same request, or are forms of one address.
  */
-function inheritActivity(
-  { suggestion, entries: [own, second] }: Parsed,
-  all: readonly Parsed[],
-  text: string,
-  joinsForms: boolean,
-): number {
-  const { view, match, params, activity, title } = suggestion;
-  if (view !== 'customer' || match > Match.EXACT || own === undefined || second !== undefined)
-    return activity;
-  const isAddress = joinsForms && isAddressKey(own.key) && matchClient(title, text) === Match.EXACT;
-  const related = all.filter(
-    ({ suggestion: other, entries }) =>
-      other.view === 'customer' &&
-      other.params.domain === params.domain &&
-      entries.some(({ key, value }) =>
-        isAddress && other.match <= Match.WORD
-          ? isAddressKey(key)
-          : key === own.key && value === own.value,
-      ),
-  );
-  return Math.min(activity, ...related.map((other) => other.suggestion.activity));
+function findOnlyClient(clients: readonly Suggestion[], text: string): Suggestion | undefined {
+  const [strongest] = clients;
+  if (strongest === undefined) return undefined;
+  if (clients.some(({ params }) => params.domain !== strongest.params.domain)) return undefined;
+  const parse = ({ title }: Suggestion): readonly Entry[] => listEntries(title);
+  const [shortest = strongest] = clients
+    .filter((client) => containsAll(parse(strongest), parse(client)))
+    .sort((a, b) => parse(a).length - parse(b).length);
+  const isSameClient = (other: Suggestion): boolean =>
+    containsAll(parse(other), parse(shortest)) || strongest.request?.includes(other.title) === true;
+  return parseNetwork(text) !== null || clients.every(isSameClient) ? shortest : undefined;
 }
 
-function listEntries(descriptor: string): readonly Entry[] {
+function containsAll(entries: readonly Entry[], wanted: readonly Entry[]): boolean {
+  return wanted.every(({ key, value }) =>
+    entries.some((entry) => entry.key === key && entry.value === value),
+  );
+}
+
+export function listEntries(descriptor: string): readonly Entry[] {
   return parseDescriptor(descriptor)?.entries ?? [];
 }

@@ -19,6 +19,7 @@ import {
   toDomainDescriptor,
 } from '../changes/customer-changes.ts';
 import { buildDatedPlan, buildTopUp, buildTrial } from '../changes/dated-changes.ts';
+import { addIdleWarning } from '../changes/idle-warnings.ts';
 import { buildLift } from '../changes/lockout-changes.ts';
 import {
   buildClear,
@@ -54,6 +55,8 @@ interface Client {
   readonly record: GetCustomerResponse | undefined;
   /** Null if there is no store for customer records. */
   readonly owner: Owner | null;
+  /** Nothing shows that requests have this descriptor. */
+  readonly isIdle: boolean;
 }
 
 export function renderClientActions(client: Client): Content {
@@ -61,7 +64,7 @@ export function renderClientActions(client: Client): Content {
   const next = selectNextRequest(usage?.nextRequests ?? []);
   const counters = [...(usage?.counters ?? []), ...others.filter((other) => !isPattern(other))];
   return [
-    renderLimitActions(client.shown, sortDecidingFirst(counters, next), next),
+    renderLimitActions(client, sortDecidingFirst(counters, next), next),
     owner !== null && renderPlanActions(owner, next),
     renderBlockActions(client),
   ];
@@ -93,11 +96,17 @@ function sortDecidingFirst(counters: readonly Counter[], next: NextRequest | und
 }
 
 function renderLimitActions(
-  shown: DomainDescriptor,
+  { shown, usage, owner, isIdle }: Client,
   counters: readonly Counter[],
   next: NextRequest | undefined,
 ): Content {
   const lockedOut = counters.find(({ blockedUntil }) => blockedUntil !== undefined);
+  const buildOverride = (): Change => {
+    const raise = buildRaise(shown, counters);
+    const value = usage?.clientValue || (shown.entries.at(-1)?.value ?? '');
+    if (!isIdle || next?.outcome !== 'allowed') return raise;
+    return addIdleWarning(raise, shown, value, owner !== null);
+  };
   return [
     lockedOut !== undefined &&
       renderChangeButton(
@@ -108,7 +117,7 @@ function renderLimitActions(
     counters.length > 0 &&
       renderChangeButton(
         'Override limit',
-        () => buildRaise(shown, counters),
+        buildOverride,
         next?.cause === 'block' || lockedOut ? '' : 'primary',
       ),
   ];
