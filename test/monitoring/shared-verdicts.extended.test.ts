@@ -104,7 +104,7 @@ describe('replicas', { concurrent: true }, () => {
     }
     for (let n = 0; n < 5; n++) await a.send('customer=c#', 20);
     const status = await b.awaitStatus(
-      /^1\n.*customers are blocked. The last change is an import/s,
+      /^1\n.*customers are blocked. An import at .* blocks 16 customers/s,
     );
     expect(await a.run(/weir customer undo .*/.exec(status)?.[0] ?? '')).toMatch(/^0\n/);
     expect(await a.send('customer=c0', 400)).toBe(400);

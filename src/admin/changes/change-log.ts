@@ -8,6 +8,7 @@ import { ANY_DATED_PLAN, DATED_PLAN_FIELDS } from '../../customers/records/recor
 import type {
   ChangeCounts,
   HistoryNote,
+  ImportOutcome,
   RecordChange,
 } from '../../customers/store/customer-store.ts';
 import type { AppliedChange } from '../advice/describe-change.ts';
@@ -68,7 +69,7 @@ export function buildHistoryNotes(origin: ChangeOrigin, change: AppliedChange): 
 export function buildImportNote(
   origin: ChangeOrigin,
   counts: ChangeCounts,
-  sample: readonly RecordChange[],
+  { sample, accessChanges }: Pick<ImportOutcome, 'sample' | 'accessChanges'>,
   undoId = '',
 ): HistoryNote {
   const { added, changed, unchanged, removed } = counts;
@@ -82,6 +83,7 @@ export function buildImportNote(
     action: 'customers-imported',
     after,
     counts,
+    accessChanges,
     ...(isListed && { changes }),
     ...(undoId !== '' && { undoId }),
   });

@@ -10,7 +10,14 @@ import type { BlocksVerdict } from './verdict.ts';
 
 /** Returns null unless more than a few clients are blocked, and they send much of the traffic. */
 export function judgeBlocks(facts: LimitFacts, now: WallMs): BlocksVerdict | null {
-  const counts = sumLatest(facts.history, facts.version, now + MINUTE_MS);
+  // A 0.17.0 replica counts what overrides reject as `blocked` too.
+  if (facts.overrideBlocks?.hasBlockedCustomers === false) return null;
+  // A flood that an override rejects must not dilute the harm.
+  const minutes = facts.history.minutes.map((row) => ({
+    ...row,
+    rejected: row.rejected - Math.max(0, row.deliberate - row.blocked),
+  }));
+  const counts = sumLatest({ ...facts.history, minutes }, facts.version, now + MINUTE_MS);
   const ratio = counts.blocked / (counts.allowed + counts.rejected);
   if (counts.blocked < REQUESTS_MIN || ratio <= HARM_RATIO) return null;
   const blockedClients = countRejectedClients(counts.rejectedClients, ({ blocked }) => blocked > 0);

@@ -1,5 +1,6 @@
 /** What the judge knows about a limit, and the thresholds that all of its parts share. */
 import type { LimitHistory } from '../../core/counting/limit-history.ts';
+import type { SampledClient } from '../../core/counting/lowest-hashes.ts';
 import type { LimitSize } from '../../core/limits-edit.ts';
 import type { WallMs } from '../../core/time.ts';
 
@@ -26,6 +27,39 @@ export interface LimitFacts {
   readonly isMetered: boolean;
   readonly hitsPerRequest: number;
   readonly reduction: Reduction | null;
+  /** Absent unless a block of `*=VALUE` rejects a network or several clients of the limit. */
+  readonly overrideBlocks?: OverrideBlocks | undefined;
+}
+
+export interface OverrideBlocks {
+  readonly blocks: readonly ValueBlock[];
+  /** The allowed calls of the limit's domain. */
+  readonly domainHistory: LimitHistory | undefined;
+  /** Whether this replica has seen a block in a customer record reject a request of the limit too. */
+  readonly hasBlockedCustomers: boolean;
+}
+
+/** A block of `*=VALUE`, with this replica's own counts of one limit since the block first rejected a request. */
+export interface ValueBlock {
+  readonly value: string;
+  /** The block is for every domain. */
+  readonly isScoped: boolean;
+  readonly setMs: WallMs;
+  /** The limit's traffic says something about the block only from this time: `setMs`, or when another block ended. */
+  readonly fromMs: WallMs;
+  /** The ends of the first collection, and of the last one in which the block rejected a request. */
+  readonly countedMs: WallMs;
+  readonly seenMs: WallMs;
+  readonly allowed: number;
+  /** See `TrafficCounts`. `rejected` is this block's part of it. */
+  readonly deliberate: number;
+  readonly rejected: number;
+  /** The limit's earlier `deliberate` requests in the minute of `fromMs`, which the fleet's history includes. */
+  readonly deliberateBefore: number;
+  readonly clients: readonly SampledClient[];
+  readonly blockedClients: readonly SampledClient[];
+  /** The limit has gone on allowing its usual requests beside the block, so a later loss has another cause. */
+  readonly isHarmless: boolean;
 }
 
 export type Reduction = EditReduction | OverrideReduction;

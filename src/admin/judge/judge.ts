@@ -7,6 +7,7 @@ import type { WallMs } from '../../core/time.ts';
 import { judgeChange } from './after-change.ts';
 import { judgeBlocks } from './blocks.ts';
 import type { LimitFacts } from './facts.ts';
+import { judgeValueBlocks } from './value-blocks.ts';
 import type { LossVerdict, Verdict } from './verdict.ts';
 import { judgeLoss } from './without-change.ts';
 
@@ -15,7 +16,8 @@ export function judgeLimit(facts: LimitFacts, now: WallMs): Verdict | null {
   const change = judgeChange(facts, now);
   const loss = judgeLoss(facts, now);
   const isLossExplained = change !== null && loss !== null && followsChange(facts, loss);
-  const found = [change, isLossExplained ? null : loss, judgeBlocks(facts, now)].filter(
+  const blocks = [judgeBlocks(facts, now), judgeValueBlocks(facts, now)];
+  const found = [change, isLossExplained ? null : loss, ...blocks].filter(
     (verdict) => verdict !== null,
   );
   return found.find(({ doubt }) => doubt === undefined) ?? found[0] ?? null;

@@ -5,8 +5,8 @@ import type { MonotonicMs, WallMs } from '../../core/time.ts';
 import type { ActiveOverrides } from '../../customers/overrides/active-overrides.ts';
 import type { OverrideSet } from '../../customers/overrides/override-set.ts';
 import type { RuleSource } from '../../limiter/rule-source.ts';
-import type { LastImport } from './describe-verdict.ts';
 import type { Streak } from './incident.ts';
+import type { ImportFinder } from './last-import.ts';
 import type { LimitName, TrafficHistory } from './traffic-history.ts';
 
 export interface LimitMonitorDependencies {
@@ -20,8 +20,7 @@ export interface LimitMonitorDependencies {
   readonly isShadowMode: boolean;
   /** An edit that has not changed must be the same object each time. */
   readonly listEdits: () => readonly LimitsEdit[];
-  /** Resolves with null unless an import is the domain's last change to its customers. Never rejects. */
-  readonly findLastImport: (domain: string) => Promise<LastImport | null>;
+  readonly findLastImport: ImportFinder;
   readonly monotonicNow: () => MonotonicMs;
   readonly wallNow: () => WallMs;
 }
@@ -43,4 +42,6 @@ export interface Judgment {
   readonly verdict: LimitVerdict;
   readonly problems: readonly ServiceProblem[];
   readonly streak?: Streak | undefined;
+  /** The limit does harm, but its last change is not known to cause it. */
+  readonly isChangeUnproven?: boolean;
 }

@@ -1,5 +1,6 @@
 /** Builds the commands that restore service while a limit is wrong. Weir only prints them. */
 
+import { ALL_DOMAINS } from '../../core/domain-scope.ts';
 import { computeShortfall, convertRequests, measureLimit } from '../../core/limit-size.ts';
 import type { EditedLimit } from '../../core/limits-edit.ts';
 import type { DomainRules } from '../../core/rules/domain-rules.ts';
@@ -11,11 +12,13 @@ import {
   formatLimitPath,
   toStoredLimitName,
 } from '../../core/rules/overridden-limits.ts';
+import { formatDescriptor } from '../../core/rules/parse-descriptor.ts';
 import type { Rule } from '../../core/rules/rule.ts';
 import { isConcurrencyWindow } from '../../core/rules/window.ts';
 import { quoteForShell } from '../../core/visible-text.ts';
 import { SCALE_FACTOR_MAX } from '../../customers/overrides/override-set.ts';
 import { expandRulePath } from '../inspect/expand-names.ts';
+import type { ValueBlock } from './facts.ts';
 
 /** The longest override, which leaves time to correct the file after a night's sleep. */
 const OVERRIDE_FLAGS = ['--for', '24h'];
@@ -98,6 +101,18 @@ export function buildClearCommand({ domain, name }: Omit<Target, 'rule'>): strin
   return formatCommand(['override', 'clear', domain, target, '--reason', 'wrong override']);
 }
 
+export function buildUnblockCommand(
+  domain: string,
+  { value, isScoped }: Pick<ValueBlock, 'value' | 'isScoped'>,
+): string {
+  const target = [isScoped ? ALL_DOMAINS : domain, formatValueBlock(value)];
+  return formatCommand(['override', 'clear', ...target, '--reason', 'wrong block']);
+}
+
+export function formatValueBlock(value: string): string {
+  return formatDescriptor([{ key: '*', value }]);
+}
+
 export function buildOpenCommand(domain: string): string {
   return formatCommand(['override', 'set', domain, '--mode', 'open', ...REASON_FLAGS]);
 }
@@ -121,6 +136,6 @@ function needsFlag(name: string): boolean {
   return /^-|=/.test(name);
 }
 
-function formatCommand(args: readonly string[]): string {
+export function formatCommand(args: readonly string[]): string {
   return ['weir', ...args].map(quoteForShell).join(' ');
 }

@@ -2,6 +2,7 @@
 import type { Episode } from '../../core/counting/limit-history.ts';
 import type { WallMs } from '../../core/time.ts';
 import type { Doubt } from './doubts.ts';
+import type { ValueBlock } from './facts.ts';
 
 interface Harm {
   /** The fraction of the requests that the harm affects. */
@@ -30,9 +31,15 @@ export interface BlocksVerdict extends Harm {
   readonly cause: 'blocks';
 }
 
+/** The limit has lost its usual traffic to a block of `*=VALUE`. Of several `suspects`, Weir cannot tell which. */
+export interface ValueBlockVerdict extends Harm {
+  readonly cause: 'valueBlock';
+  readonly suspects: readonly Pick<ValueBlock, 'value' | 'isScoped'>[];
+}
+
 /** The harm of a change has eased, but nobody has repaired the limit. `ratio` is the last one that was measured. */
 export interface LullVerdict extends Harm {
   readonly cause: 'lull';
 }
 
-export type Verdict = ChangeVerdict | LossVerdict | BlocksVerdict | LullVerdict;
+export type Verdict = ChangeVerdict | LossVerdict | BlocksVerdict | ValueBlockVerdict | LullVerdict;

@@ -44,13 +44,14 @@ export function renderBanner({ level, title, notices }: Health): JSX.Element | n
 function renderNotice(notice: Health['notices'][number]): JSX.Element {
   const { text, runbook, kind = '', severity = '', commands = [] } = notice;
   const badge = SEVERITY_BADGES[severity];
+  const purpose = severity === 'info' ? 'If this is a mistake' : 'To restore service';
   return el(
     'li',
     badge !== undefined && renderBadge(...badge),
     el(
       'div',
       toSentence(text),
-      commands.map((command) => el('div', 'To restore service, run ', el('code', command))),
+      commands.map((command) => el('div', `${purpose}, run `, el('code', command))),
     ),
     OVERRIDE_KINDS.includes(kind) && el('a', { href: formatLink('overrides') }, 'Show override'),
     runbook !== '' &&

@@ -2,6 +2,7 @@
 import type { SizeBefore } from '../limit-size.ts';
 import type { EntryPattern } from '../limits-edit.ts';
 import type { TrafficCounts } from './limit-history.ts';
+import type { SampledClient } from './lowest-hashes.ts';
 
 /** What a limit allowed before its last change. */
 export interface Baseline extends SizeBefore {
@@ -13,6 +14,15 @@ export interface Baseline extends SizeBefore {
     | undefined;
 }
 
+/** The requests of one limit that a block of `*=VALUE` rejected. */
+export interface BlockedRequests {
+  readonly value: string;
+  /** The limit's allowed requests before the first of these. */
+  readonly allowedBefore: number;
+  rejected: number;
+  readonly clients: SampledClient[];
+}
+
 export interface RecordedTraffic {
   readonly domain: string;
   readonly rule: string;
@@ -22,4 +32,6 @@ export interface RecordedTraffic {
   /** See `HourTraffic`. */
   readonly capped?: number;
   readonly cappedAt?: number;
+  /** The history does not store these. */
+  readonly valueBlocks?: readonly BlockedRequests[];
 }

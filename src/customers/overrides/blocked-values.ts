@@ -21,16 +21,26 @@ export class BlockedValues {
     this.#update(value, (listed = []) => listed.filter((other) => other !== override));
   }
 
-  /** Whether one of the values has a block for which `applies` holds. */
-  has(entries: readonly Entry[], applies: (override: Override) => boolean): boolean {
-    if (this.isEmpty) return false;
-    for (const { value } of entries) if (this.#byForm.get(value)?.some(applies)) return true;
-    return !this.#byNetwork.isEmpty && this.#hasNetwork(entries, applies);
+  /** Returns the narrowest block of one of the values for which `applies` holds. */
+  find(entries: readonly Entry[], applies: (override: Override) => boolean): Override | undefined {
+    if (this.isEmpty) return undefined;
+    for (const { value } of entries) {
+      const block = this.#byForm.get(value)?.find(applies);
+      if (block !== undefined) return block;
+    }
+    return this.#byNetwork.isEmpty ? undefined : this.#findNetwork(entries, applies);
   }
 
-  #hasNetwork(entries: readonly Entry[], applies: (override: Override) => boolean): boolean {
+  #findNetwork(
+    entries: readonly Entry[],
+    applies: (override: Override) => boolean,
+  ): Override | undefined {
     const accepts = (listed: readonly Override[]): boolean => listed.some(applies);
-    return entries.some(({ value }) => this.#byNetwork.find(value, accepts) !== null);
+    for (const { value } of entries) {
+      const listed = this.#byNetwork.find(value, accepts);
+      if (listed !== null) return listed.find(applies);
+    }
+    return undefined;
   }
 
   #update(value: string, change: (listed?: readonly Override[]) => readonly Override[]): void {

@@ -22,7 +22,7 @@ export function toBlockedRule(rule: Rule): Rule {
   return blocked;
 }
 
-/** Like `toBlockedRule`, for an override of one descriptor. `isKeyOverride` tells this block from the others. */
+/** Like `toBlockedRule`, for an override of one descriptor or value. `isKeyOverride` tells it from a record's block. */
 export function toDescriptorBlockedRule(rule: Rule): Rule {
   const cached = DESCRIPTOR_BLOCKED_RULES.get(rule);
   if (cached !== undefined) return cached;

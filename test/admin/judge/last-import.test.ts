@@ -23,18 +23,40 @@ test.each([
   ['another import', IMPORT, 0],
   ['a damaged entry', {}, 1],
 ])('the import to blame if %s follows one', async (_, later, atMs) => {
-  const found = await createFinder([later, IMPORT])('shop');
+  const found = await createFinder([later, IMPORT])('shop', 'loss');
   expect(found).toEqual(atMs === null ? null : { atMs, undoId: '1a' });
 });
+
+const BLOCKED = '{"blocked":true}';
+const IDLE = { added: 0, changed: 0, unchanged: 9, removed: 0 };
+
+test.each([
+  ['changed nothing', { counts: IDLE }, 'loss', 1, { blocked: 9 }],
+  ['blocked nobody', { accessChanges: {} }, 'loss', 0, {}],
+  ['blocked nobody', { accessChanges: {} }, 'blocks', 1, { blocked: 9 }],
+  ['unblocked someone', { accessChanges: { unblocked: 9 } }, 'blocks', 0, { unblocked: 9 }],
+  ['has no totals', {}, 'blocks', 0, undefined],
+  ['lists only a plan', { changes: [['user=a', '', 'pro']] }, 'blocks', 1, { blocked: 9 }],
+  ['lists only a block', { changes: [['user=a', '', BLOCKED]] }, 'blocks', 0, { blocked: 1 }],
+] as const)(
+  'the import to blame if a later one %s (%j), for %s',
+  async (_, later, harm, atMs, accessChanges) => {
+    const find = createFinder([
+      { ...IMPORT, ...later },
+      { ...IMPORT, accessChanges: { blocked: 9 } },
+    ]);
+    expect(await find('shop', harm)).toEqual({ atMs, undoId: '1a', accessChanges });
+  },
+);
 
 test('a result is reused for 30 s, and a failed search finds nothing', async () => {
   const [changes, clock] = [[SET], { now: 1000 }];
   const find = createFinder(changes, () => clock.now);
-  expect(await find('shop')).toBeNull();
+  expect(await find('shop', 'loss')).toBeNull();
   changes.push(IMPORT);
   clock.now += 29_999;
-  expect(await find('shop')).toBeNull();
+  expect(await find('shop', 'loss')).toBeNull();
   clock.now += 1;
-  expect(await find('shop')).toMatchObject({ undoId: '1a' });
-  expect(await createImportFinder({ read: refuse }, () => 0)('shop')).toBeNull();
+  expect(await find('shop', 'loss')).toMatchObject({ undoId: '1a' });
+  expect(await createImportFinder({ read: refuse }, () => 0)('shop', 'loss')).toBeNull();
 });

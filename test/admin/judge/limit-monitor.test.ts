@@ -1,20 +1,15 @@
 /** How the monitor gathers the facts for the judge, and what it reports. The expectations are model-labelled. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { LimitMonitor } from '../../../src/admin/judge/limit-monitor.ts';
+import type { LastImport } from '../../../src/admin/judge/last-import.ts';
 import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
-import type { Diagnosis, Watch } from '../../../src/admin/replica/replica.ts';
 import { DAY_MS, HOUR_MS } from '../../../src/core/counting/limit-history.ts';
-import type { RuleTally } from '../../../src/core/counting/rule-stats.ts';
 import type { EditedLimit, LimitsEdit } from '../../../src/core/limits-edit.ts';
 import {
   ago,
-  createWorld,
   edit,
   expectLines,
   formatProblem,
   limit,
-  MemoryRedis,
-  type Minute,
   NOW,
   OPEN,
   perMinute,
@@ -23,81 +18,9 @@ import {
   type Setup,
   scale,
   times,
-  toCounts,
   UNLIMITED,
 } from '../problems/fixtures.ts';
-
-/** What happens between two updates, by default in a minute. */
-interface Step extends Minute {
-  readonly seconds?: number;
-  /** The limits that each get the traffic. */
-  readonly rules?: string[];
-  readonly reload?: string;
-  /** An edit that this replica learns of only now. */
-  readonly lateEdit?: LimitsEdit;
-  /** Requests without a required key, and without a limit, in each of two workers. */
-  readonly missing?: number;
-  readonly unmatched?: number;
-  readonly isOnPeer?: true;
-  /** The replica is replaced by one that has SHADOW_MODE on. */
-  readonly startsShadowMode?: true;
-  /** These replace the overrides while the update waits for Redis. */
-  readonly lateOverrides?: NonNullable<Setup['overrides']>;
-}
-
-interface Case extends Setup {
-  /** The last step ends 20 s after NOW. */
-  readonly steps: Step[];
-  readonly edits?: LimitsEdit[];
-  readonly tally?: Partial<RuleTally>;
-  readonly record?: string;
-  readonly imported?: { atMs: number; undoId?: string };
-  readonly onCall?: MemoryRedis['onCall'];
-}
-
-async function run(given: Case) {
-  const { steps, record, imported = null } = given;
-  const edits = [...(given.edits ?? [])];
-  const world = createWorld(given);
-  const { clock, wallNow, ruleSource: rules } = world;
-  const overrides = world.overrides.active;
-  Object.assign(rules.current?.domains.get('shop')?.rules[0]?.tally ?? {}, given.tally);
-  if (record) overrides.setCustomerLimits('shop', [[[{ key: 'user', value: 'ann' }], record]]);
-  clock.now = steps.reduce((now, { seconds = 60 }) => now - 1000 * seconds, NOW + 20_000);
-  const redis = Object.assign(new MemoryRedis(), given.onCall && { onCall: given.onCall });
-  const [traffic, peer] = [redis.connect(wallNow), redis.connect(wallNow)];
-  const sources = { listEdits: () => edits, findLastImport: async () => imported };
-  const start = (isShadowMode: boolean) =>
-    new LimitMonitor({ ...world, ...sources, rules, traffic, isShadowMode });
-  let monitor = start(false);
-  const watches: Watch[] = [];
-  let missing = 0;
-  for (const { seconds = 60, rules: names = ['user'], unmatched = 0, ...step } of steps) {
-    if (step.reload) world.load(step.reload);
-    if (step.startsShadowMode) monitor = start(true);
-    if (step.lateEdit) edits.push(step.lateEdit);
-    const common = { domain: 'shop', window: 'm', counts: toCounts(step), histogram: [] };
-    const recorded = names.map((rule) => ({ ...common, rule }));
-    if (step.isOnPeer) peer.add(recorded.splice(0), clock.now);
-    await peer.sync();
-    clock.now += 1000 * seconds;
-    missing += step.missing ?? 0;
-    if (step.lateOverrides) {
-      const { set } = createWorld({ overrides: step.lateOverrides }).overrides;
-      redis.onCall = () => {
-        world.overrides.set = set;
-        overrides.put(set);
-      };
-    }
-    await monitor.update(async (watch) => {
-      watches.push(watch);
-      const watched = watch.descriptors.flatMap(({ id }) => times(2, [id, unmatched]));
-      const missingKeys = missing > 0 ? times(2, ['shop', missing]) : [];
-      return { traffic: recorded, calls: [], watched, missingKeys } as unknown as Diagnosis;
-    });
-  }
-  return { monitor, watches, history: traffic.find('shop', 'user') };
-}
+import { type Case, run, type Step } from './run-monitor.ts';
 
 const CALM = { allowed: 900 };
 const QUIET = { allowed: 0, rules: [] };
@@ -138,7 +61,15 @@ const OVER_QUOTA = {
   shop: limit('user 6/second'),
   steps: [CALM, CALM, { allowed: 500, rejected: 400, hit: 1 }],
 };
-const importAt = (minutesAgo: number) => ({ imported: { atMs: ago(minutesAgo), undoId: '1a' } });
+const importAt = (minutesAgo: number, accessChanges?: LastImport['accessChanges']) => ({
+  imported: { atMs: ago(minutesAgo), undoId: '1a', accessChanges },
+});
+const PLAN_LOSS = {
+  shop: limit('user 6/minute', 'plans: { pro: 9 }'),
+  steps: [CALM, CALM, { allowed: 6, rejected: 894, hit: 14 }],
+};
+const SUSPECT =
+  'UTC is only a suspect. To see what it changed, run weir customer undo shop 1a .* --dry-run';
 const LONG_LOSS = { steps: [CALM, CALM, HIDDEN, HIDDEN, { ...HIDDEN, seconds: 780 }, HIDDEN] };
 const KEYS = { shop: `${limit('user 6/minute')}\nrequired_keys: [user]` };
 const keyEdit = (...steps: Step[]) => ({
@@ -173,8 +104,8 @@ const ELEVEN = times(11, (n) => `k${n}`);
 // A row lists the verdicts with their texts and commands, and then any other problems.
 test.each<Row<Case>>([
   ['no rejections', { ...cut(), steps: [CALM] }],
-  ['rejections, and 2 minutes of history', { steps: [HARM, HARM] }, /^unknown user: +\$ .* 1000 /],
-  ['rejections as usual', { steps: [HARM, HARM, HARM] }, /^none user: +\$ .*--scale 1000 /],
+  ['rejections, and 2 minutes of history', { steps: [HARM, HARM] }, /^unknown user: $/],
+  ['rejections as usual', { steps: [HARM, HARM, HARM] }, /^none user: $/],
   ['rejections 16 minutes ago', { steps: [HARM, { ...QUIET, seconds: 900 }] }, /^none/],
   ['rejections before that', { steps: [HARM, { ...QUIET, seconds: 901 }] }],
   ['rejections on a peer', { steps: [CALM, { ...HARM, isOnPeer: true }, CALM] }, /^none/],
@@ -266,13 +197,62 @@ test.each<Row<Case>>([
   ['a cut in a lull, and a customer record', { ...IN_LULL, record: '60/minute' }, /^harm/],
   ['a loss that a ban explains', banAt(9), /^doubt/],
   ['a loss long after a ban', banAt(99), /^harm/],
-  ['blocks', { steps: [BLOCKS] }, /^harm.*customers are blocked\. See weir history$/],
+  ['blocks', { steps: [BLOCKS] }, /^harm.*customers are blocked\. See weir history shop$/],
   [
-    'blocks after an old import',
-    { steps: [BLOCKS], ...importAt(99) },
-    /import at 11:21 .* undo shop 1a /,
+    'blocks after an old import that blocked most of them',
+    { steps: [BLOCKS], ...importAt(99, { blocked: 5 }) },
+    /import at 11:21 UTC blocks 5 customers \$ weir customer undo shop 1a --reason 'wrong import'$/,
   ],
-  ['a loss soon after an import', { ...LOSS, ...importAt(15.9) }, /^harm.*import.* undo shop 1a /],
+  [
+    'blocks after an import that blocked nobody',
+    { steps: [BLOCKS], ...importAt(9, { plansRemoved: 9 }) },
+    /^harm.*blocked\. See weir history shop$/,
+  ],
+  [
+    'blocks after an import that blocked a few of them',
+    { steps: [BLOCKS], ...importAt(9, { blocked: 4 }) },
+    new RegExp(`^harm.*${SUSPECT}$`),
+  ],
+  [
+    'blocks that began before an import',
+    { steps: times(4, BLOCKS), ...importAt(1, { blocked: 99 }) },
+    new RegExp(`^harm.*${SUSPECT}$`),
+  ],
+  [
+    'blocks after an import whose effect is unknown',
+    { steps: [BLOCKS], ...importAt(9) },
+    new RegExp(`^harm.*${SUSPECT}$`),
+  ],
+  [
+    'blocks beside the flood of a client that an override blocks',
+    { steps: [{ ...BLOCKS, rejected: 9000, deliberate: 9000 }] },
+    /^harm.*customers are blocked/,
+  ],
+  [
+    'a loss soon after an import that removed plans',
+    { ...PLAN_LOSS, ...importAt(1, { plansRemoved: 8 }) },
+    /^harm.*removes the plan of 8 customers \$ weir customer undo shop 1a /,
+  ],
+  [
+    'a loss soon after an import that removed a few plans',
+    { ...PLAN_LOSS, ...importAt(1, { plansRemoved: 7 }) },
+    new RegExp(`^harm.*${SUSPECT} \\$ weir override set`),
+  ],
+  [
+    'no plans, and a loss soon after an import that removed plans',
+    { ...LOSS, ...importAt(15.9, { plansRemoved: 99 }) },
+    new RegExp(`^harm.*check what Envoy sends.*${SUSPECT} \\$ weir override set`),
+  ],
+  [
+    'a loss that a cut does not explain',
+    { ...LOSS, edits: [edit(99, {})] },
+    /^harm.*That change is only a suspect, so see weir history shop and weir top \$ .*--scale 1000/,
+  ],
+  [
+    'a loss that a lowering override does not explain',
+    { ...LOSS, ...LOWERED },
+    /^harm.*That change is only a suspect, so see weir history shop and weir top$/,
+  ],
   ['a loss 15 minutes after an import', { ...LOSS, ...importAt(16) }, /^harm.*no recent edit/],
   ['a loss 15 minutes before an import', { ...LONG_LOSS, ...importAt(1) }, /^harm.*no recent edit/],
   ['an import that cannot be undone', { ...LOSS, imported: { atMs: ago(2) } }, /import.*--scale/],
@@ -284,7 +264,7 @@ test.each<Row<Case>>([
   [
     'an edit and then an import',
     { ...LOSS, ...importAt(4), edits: [edit(5, {})] },
-    /^harm.*an import/,
+    /^harm.*An import/,
   ],
   ['a cut and an import', { ...cut(), ...importAt(0) }, /^harm.*It changed/],
   [
@@ -393,6 +373,7 @@ test.each<[string, Case, number]>([
   ['a cut of a limit in use', { ...cut(), steps: [CALM, { ...QUIET, seconds: 1739 }] }, 1],
   ['a cut after 30 idle minutes', { ...cut(), steps: [CALM, { ...QUIET, seconds: 1740 }] }, 0],
   ['a raise', cut({ previous: perMinute(5) }), 0],
+  ['a cut before blocks', { ...cut(), steps: [BLOCKS] }, 0],
   ['a cut after a takeover', { ...cut(), edits: [edit(9, {}), edit(5, TAKEOVER), edit(1, {})] }, 1],
 ])('%s is one change, with a command only if it can harm', async (_, given, commands) => {
   const { changes } = (await run(given)).monitor;

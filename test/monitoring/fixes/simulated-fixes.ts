@@ -71,6 +71,16 @@ export const SIMULATED_FIXES: readonly SimulatedFix[] = [
     },
   },
   {
+    name: "the block of the users' network is cleared",
+    ...HARM,
+    follows: ['wrong-limit: If the status names a block of'],
+    limits: `domain: shop\ndescriptors: [{ key: remote_address, ${perMinute(60)} }]`,
+    traffic: [ADDRESSES],
+    rule: 'remote_address',
+    command: "weir override clear shop '*=10.0.0.0/8'",
+    events: { [ONSET]: (fleet) => fleet.block('10.0.0.0/8'), [FIXED_AT]: clearOverrides },
+  },
+  {
     name: 'plans that have ended are set again',
     ...withPlans(6),
     follows: ['wrong-limit: If the limit has plans'],

@@ -65,11 +65,19 @@ export const CUSTOMER_OUTAGES: readonly Outage[] = [
   },
   ...(
     [
-      ['blocks most customers', '{"plan":"pro","blocked":true}', 'customers are blocked'],
-      ['removes most plans', '', 'used to be allowed'],
+      [
+        'blocks most customers',
+        '{"plan":"pro","blocked":true}',
+        'are blocked. An import at 13:05 UTC blocks 16 customers',
+      ],
+      [
+        'removes most plans',
+        '',
+        'allowed. An import at 13:05 UTC removes the plan of 16 customers',
+      ],
     ] as const
   ).map(
-    ([name, record, effect]): Outage => ({
+    ([name, record, says]): Outage => ({
       name: `an import ${name}`,
       limits: file(`{ key: customer, ${limit(5, 'minute', ', plans: { pro: 600 }')} }`),
       traffic: [{ send: 'customer=c#', clients: 20, rate: 5 }],
@@ -79,7 +87,7 @@ export const CUSTOMER_OUTAGES: readonly Outage[] = [
       },
       minutes: [5, 15],
       rule: 'customer',
-      says: `${effect}. The last change is an import at 13:05 UTC`,
+      says,
       command: 'weir customer undo shop 1a2b',
       within: [90, 7],
     }),

@@ -4,8 +4,8 @@
  */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll } from 'vitest';
-import type { LastImport } from '../../../src/admin/judge/describe-verdict.ts';
 import { type HistoryIndex, HistoryStore } from '../../../src/admin/judge/history-store.ts';
+import type { LastImport } from '../../../src/admin/judge/last-import.ts';
 import { type LimitHistory, mergeHistories } from '../../../src/core/counting/limit-history.ts';
 import type { ServiceProblem } from '../../../src/core/problem-kinds.ts';
 import { parseDescriptor } from '../../../src/core/rules/parse-descriptor.ts';
@@ -13,6 +13,8 @@ import type { Descriptor } from '../../../src/core/rules/request.ts';
 import { SLOT_KEY } from '../../../src/core/verdict/slots.ts';
 import { MemoryCounterStore } from '../../../src/counters/memory/memory-counter-store.ts';
 import { NO_OVERRIDES, type Override } from '../../../src/customers/overrides/override-set.ts';
+import { listAccessChanges } from '../../../src/customers/records/access-changes.ts';
+import type { AccessCounts } from '../../../src/customers/records/removals.ts';
 import { SharedEdits } from '../../../src/service/edits/shared-edits.ts';
 import { rotatePeaks } from '../../../src/service/monitoring/rule-metrics.ts';
 import { startRedis } from '../../support/redis/redis-server.ts';
@@ -109,6 +111,7 @@ class SimulatedFleet {
   readonly edits: SharedEdits;
   lastImport: LastImport | null = null;
   overrideSet = NO_OVERRIDES;
+  readonly #imported: string[] = [];
   #limits: string;
   #started = 0;
 
@@ -156,6 +159,17 @@ class SimulatedFleet {
     for (const replica of this.replicas) replica.overrides.put(this.overrideSet);
   }
 
+  /** Blocks `*=VALUE`. */
+  block(value: string): void {
+    this.override({ kind: 'limit', rule: '', descriptor: [{ key: '*', value }], requests: 0 });
+  }
+
+  clearLastOverride(): void {
+    const { version, overrides } = this.overrideSet;
+    this.overrideSet = { ...NO_OVERRIDES, version: version + 1, overrides: overrides.slice(0, -1) };
+    for (const replica of this.replicas) replica.overrides.put(this.overrideSet);
+  }
+
   clearOverrides(): void {
     this.overrideSet = { ...NO_OVERRIDES, version: this.overrideSet.version + 1 };
     for (const { overrides } of this.replicas) overrides.put(this.overrideSet);
@@ -170,8 +184,14 @@ class SimulatedFleet {
 
   /** Gives the first `count` customers the same record. */
   importCustomers(count: number, record: string): void {
-    for (let n = 0; n < count; n++) this.setCustomer(`customer=c${n}`, record);
-    this.lastImport = { atMs: this.now(), undoId: '1a2b' };
+    const accessChanges: AccessCounts = {};
+    for (let n = 0; n < count; n++) {
+      this.setCustomer(`customer=c${n}`, record);
+      for (const kind of listAccessChanges(this.#imported[n] ?? '', record))
+        accessChanges[kind] = (accessChanges[kind] ?? 0) + 1;
+      this.#imported[n] = record;
+    }
+    this.lastImport = { atMs: this.now(), undoId: '1a2b', accessChanges };
   }
 
   [Symbol.dispose](): void {

@@ -1,7 +1,7 @@
 /** A replica of the simulated fleet, with the real limiter, metrics, record of edits and problem monitor. */
 
-import type { LastImport } from '../../../src/admin/judge/describe-verdict.ts';
 import type { HistoryStore } from '../../../src/admin/judge/history-store.ts';
+import type { LastImport } from '../../../src/admin/judge/last-import.ts';
 import { TrafficHistory } from '../../../src/admin/judge/traffic-history.ts';
 import { UnmatchedLog } from '../../../src/admin/live/unmatched-log.ts';
 import { ProblemMonitor } from '../../../src/admin/problems/problem-monitor.ts';

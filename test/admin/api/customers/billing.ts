@@ -93,7 +93,7 @@ export async function startBilling(limits = [SHOP], env: Record<string, string> 
       /** Adds the history entry of a request with many changes and no undo data, as releases before 0.18.0 wrote it. */
       storeBulkEntry: (changed: number, sample: readonly RecordChange[]) => {
         const counts = { added: 0, changed, unchanged: 0, removed: 0 };
-        const note = buildImportNote({ domain, ...AUTHOR }, counts, sample);
+        const note = buildImportNote({ domain, ...AUTHOR }, counts, { sample, accessChanges: {} });
         return createStore(connect(redisPort).caller).appendHistory(note);
       },
       /** Stores records without validation, as an earlier release or earlier limits could have. */
