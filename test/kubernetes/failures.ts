@@ -155,7 +155,7 @@ async function rollOutWithoutPlans(): Promise<{ during: number; after: number }>
   await operator.run('kubectl delete pod redis');
   const before = await send(old.slice(0, 1), 'user=eve', OUTAGE_LIMIT);
   await upgrade('waiting', {}, WITHOUT_PLANS);
-  await expectStoppedRollout('waiting', /has not reached Redis/, old);
+  await expectStoppedRollout('waiting', /has not reached a writable Redis/, old);
   const during = before + (await send(await listReadyAddresses(), 'user=eve', OUTAGE_LIMIT));
   cluster.apply(...buildRedis('default'));
   await waitForRevision('waiting');

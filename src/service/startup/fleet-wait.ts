@@ -9,7 +9,7 @@ import { STARTING } from './startup-gate.ts';
 
 const LOOKUP_INTERVAL_MS: DurationMs = 1000;
 const COUNTS_MISSING =
-  'this replica has not reached Redis yet, so it would allow every limit again beside the ready replicas: repair Redis or REDIS_URL, or set LIMITS_FAILURE_MODE=open to start without the counts';
+  'this replica has not reached a writable Redis yet, so it would allow every limit again beside the ready replicas: repair Redis or REDIS_URL, or set LIMITS_FAILURE_MODE=open to start without the counts';
 
 export class FleetWait {
   readonly #settings: Settings;

@@ -15,7 +15,7 @@ const LIMITS =
   'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 40 } }]';
 /** The replica listens on 127.0.0.1. */
 const [ALONE, BESIDE_ANOTHER] = ['127.0.0.1', '127.0.0.2'];
-const WAITING = /^this replica has not reached Redis yet/;
+const WAITING = /^this replica has not reached a writable Redis yet/;
 
 async function startPod(name: string, redisPort: number, settings: Record<string, string> = {}) {
   await requireLoopback(name);
@@ -44,7 +44,7 @@ test.each(['1', '2'])(
     const redis = await startOwnRedis(port);
     await expect.poll(ready).toBe('OK');
     await redis.kill();
-    await service.waitForMetric('weir_store_healthy', 0);
+    await service.waitForMetric('weir_store_healthy{store="redis"}', 0);
     expect(await ready()).toBe('OK');
   },
 );

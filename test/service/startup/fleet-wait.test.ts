@@ -23,7 +23,7 @@ const LIMITS =
   'domain: shop\ndescriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 40 } }]';
 const [OLD_HOST, NEW_HOST] = ['127.0.0.1', '127.0.0.2'];
 const READY = '200 OK';
-const WAITING = /^500 this replica has not reached Redis yet.*LIMITS_FAILURE_MODE=open/;
+const WAITING = /^500 this replica has not reached a writable Redis yet.*LIMITS_FAILURE_MODE=open/;
 
 /** NAME resolves to `addresses`, does not exist if they are empty, and gets no answer if they are null. */
 function publish(addresses: readonly string[] | null) {
@@ -94,7 +94,7 @@ async function startGate(env: Texts = {}) {
 test('a waiting replica is ready once the last ready one is gone, and stays ready', async () => {
   const record = publish([OLD_HOST]);
   const whyNotReady = await startGate();
-  await expect.poll(whyNotReady).toContain('has not reached Redis');
+  await expect.poll(whyNotReady).toContain('has not reached a writable Redis');
   record.addresses = [];
   await expect.poll(whyNotReady).toBeNull();
   record.addresses = [OLD_HOST];

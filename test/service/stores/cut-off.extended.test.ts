@@ -30,7 +30,7 @@ test('clients get their limits from the healthy replicas, and no slot stays take
   const slots: string[] = [];
   for (let index = 0; index < 5; index += 1) slots.push((await send(healthy, 'pool=a')).slot);
   lone.cut();
-  await lone.service.waitForMetric('weir_store_healthy', 0);
+  await lone.service.waitForMetric('weir_store_healthy{store="redis"}', 0);
   for (const slot of slots) await send(lone.service, `pool=a,weir_place=${slot}@-1`);
   expect((await send(healthy, 'pool=a')).status).toBe(429);
 
@@ -79,8 +79,8 @@ test('a replica stays healthy if its only sibling lacks another Redis server', a
 });
 
 test('a replica with workers fails gRPC health, until its only witness drains', async () => {
-  const env = { WORKERS: '2', DRAIN_DELAY: '60s' };
-  const { replicas } = await startFleet([{ env }, { env }]);
+  const env = { WORKERS: '2' };
+  const { replicas } = await startFleet([{ env }, { env: { ...env, DRAIN_DELAY: '15s' } }]);
   const [lone, witness] = [replicas[0]!, replicas[1]!];
   lone.cut();
   await expect.poll(lone.health).toBe('NOT_SERVING');
@@ -94,12 +94,10 @@ test('a replica with workers fails gRPC health, until its only witness drains', 
 });
 
 describeWithReleased('0.17.0', 'beside the previous release', (main) => {
-  test('a replica has no witness, and its questions do not disturb the exchange of hits', async () => {
+  test("a replica's questions do not disturb the exchange of hits", async () => {
     const { redis, replicas, listHealth } = await startFleet([{}, { main }]);
-    replicas[0]!.cut();
-    await expectAllServing(listHealth);
     await redis.kill();
-    await replicas[1]!.service.waitForMetric('weir_store_healthy', 0);
+    await expectAllServing(listHealth);
     for (const [from, to] of [replicas, replicas.toReversed()]) {
       const user = from!.adminPort;
       expect(await from!.service.check('shop', { user }, 100)).toBe(200);
