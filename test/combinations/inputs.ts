@@ -171,12 +171,6 @@ export interface OperatorState {
   readonly customers: readonly CustomerLimit[];
 }
 
-/** Rejected hits that a raise has removed from one of a client's counters. */
-export interface Forgiven {
-  readonly entries: readonly Entry[];
-  readonly hits: number;
-}
-
 export const NO_OPERATOR_STATE: OperatorState = { mode: null, overrides: [], customers: [] };
 
 /** Longer than all clock steps of a round together, so no override expires. */

@@ -8,7 +8,6 @@ import { until } from '../support/waiting.ts';
 import {
   type CustomerLimit,
   type Dated,
-  type Forgiven,
   formatEntries,
   type LimitsFile,
   type OperatorState,
@@ -76,16 +75,14 @@ export class ReplicaPair {
     domain: string,
     before: OperatorState,
     { mode, overrides, customers }: OperatorState,
-  ): Promise<Forgiven[]> {
-    const forgiven: Forgiven[] = [];
+  ): Promise<void> {
     if (before.mode !== null || before.overrides.length > 0) {
       await this.#write(index, 'ClearOverrides', { target: { domain }, all: true });
     }
     if (mode !== null) await this.#setOverride(index, { target: { domain }, mode });
     for (const { target, effect } of overrides) {
       const change = 'limit' in effect ? { limit: String(effect.limit) } : effect;
-      const reply = await this.#setOverride(index, { target: { domain, ...target }, ...change });
-      forgiven.push(...listForgiven(reply, target.entries ?? []));
+      await this.#setOverride(index, { target: { domain, ...target }, ...change });
     }
     // The earlier records are removed first, because an update keeps the fields that it does not name.
     const changes = [
@@ -93,10 +90,8 @@ export class ReplicaPair {
       ...customers.map((record) => [record.entries, formatCustomerLimit(record)] as const),
     ];
     for (const [entries, limit] of changes) {
-      const reply = await this.#setCustomerLimit(index, domain, formatEntries(entries), limit);
-      forgiven.push(...listForgiven(reply, entries));
+      await this.#setCustomerLimit(index, domain, formatEntries(entries), limit);
     }
-    return forgiven;
   }
 
   /** Writes a marker behind all earlier changes. Replicas receive changes in order, so `awaitChanges` can wait for it. */
@@ -167,11 +162,6 @@ export class ReplicaPair {
       }
     }
   }
-}
-
-function listForgiven(reply: unknown, entries: Forgiven['entries']): Forgiven[] {
-  const reports = JSON.stringify(reply).matchAll(/(\d+) rejected hits? no longer count/g);
-  return Array.from(reports, ([, hits]) => ({ entries, hits: Number(hits) }));
 }
 
 function formatCustomerLimit(customer: CustomerLimit): string {

@@ -89,8 +89,7 @@ export class Scenario {
     this.note(() => `operators replace ${JSON.stringify(before)}`);
     this.#oracle.operator = state;
     const index = random.pick([0, 1]);
-    for (const forgiven of await this.#pair.changeOperatorState(index, domain, before, state))
-      this.#oracle.observeForgiven(forgiven);
+    await this.#pair.changeOperatorState(index, domain, before, state);
   }
 
   async sendCalls(count: number): Promise<void> {

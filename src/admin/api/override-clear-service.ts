@@ -69,7 +69,6 @@ async function clearOverrides(
     validateOnly ? [] : describeClearedOverrides(cleared, { domain: owner, ...author }, set),
   );
   const outcomes = await settleClear(context, targets, {
-    ...author,
     before: { overrides: before },
     after: { overrides: after },
     isDryRun: validateOnly,

@@ -13,7 +13,7 @@ import type { Settled } from '../advice/describe-outcome.ts';
 import { askNextRequests } from '../clients/next-requests.ts';
 import { ENTRIES_PER_REQUEST_MAX } from '../history.ts';
 import { recordChanges } from './change-log.ts';
-import { applyRaise } from './rejected-retries.ts';
+import { describeRaise } from '../advice/describe-raise.ts';
 import type { WriteContext } from './write-context.ts';
 
 interface SetChange {
@@ -50,23 +50,17 @@ export async function storeOverrides(
   );
 }
 
-/** Call it after the write, because a raise can forgive rejected hits. Returns null if no limit is targeted. Never throws. */
+/** Returns null if no limit is targeted. Never throws. */
 export async function settleOverride(
   context: WriteContext,
-  { domain, what: effect, by, reason }: Override,
+  { domain, what: effect }: Override,
   { before, after, isDryRun, search, others }: SetChange,
 ): Promise<Settled | null> {
   if (effect.kind === 'force' || findBlockedValue(effect) !== null) return null;
   const { descriptor: entries = [] } = effect;
-  const change = {
-    before: { overrides: before },
-    after: { overrides: after },
-    isDryRun,
-    by,
-    reason,
-  };
+  const change = { before: { overrides: before }, after: { overrides: after }, isDryRun };
   if (!isBlock(effect))
-    return await applyRaise(context, { domain, entries, search, others }, change);
+    return await describeRaise(context, { domain, entries, search, others }, change);
   // Scripts set thousands of blocks, and a block's result is known.
   const client = { domain, entries, search: search === 'full' ? 'own' : 'none' } as const;
   const answer = await askNextRequests(context, client, [change.before]);

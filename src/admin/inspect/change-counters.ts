@@ -1,4 +1,4 @@
-/** Credits and resets the counters of one descriptor, lifts their lockouts, and forgives rejected hits. */
+/** Credits and resets the counters of one descriptor, and lifts their lockouts. */
 
 import { createInvalidError } from '../../core/operation-error.ts';
 import { formatStartDay } from '../../core/rules/start-day.ts';
@@ -9,7 +9,6 @@ import { wallNow } from '../../runtime/clocks.ts';
 import type { CounterChange, CounterReading, CounterSelection } from '../replica/replica.ts';
 import type { DayInUse } from './billing-days.ts';
 import { chargeCheck } from './descriptor-checks.ts';
-import { claimForgivable, withCounterLock } from './forgive-hits.ts';
 import {
   addLockout,
   addNextQuota,
@@ -34,10 +33,8 @@ export async function changeCounters(
   const lifts = change.kind === 'lift' || change.kind === 'reset';
   if (isCredit) checkBillingDayUnambiguous(resolved.inferred);
   const visit = async (check: Check): Promise<CounterReading> => {
-    const credit = (): Promise<CounterReading> => creditCounter(check, change, isDryRun, sources);
-    const needsLock = change.kind === 'forgive' && !isDryRun;
     // The counter is credited first. Otherwise a request could find it exhausted, and start a new lockout.
-    let reading = await (needsLock ? withCounterLock(check, sources, credit) : credit());
+    let reading = await creditCounter(check, change, sources);
     if (change.kind === 'credit' && change.lowersBill)
       reading = await creditBill(reading, check, isDryRun ? 0 : change.hits, sources);
     reading = await addLockout(reading, check, sources);
@@ -64,15 +61,12 @@ function checkBillingDayUnambiguous(inferred: readonly DayInUse[]): void {
 async function creditCounter(
   check: Check,
   change: CounterChange,
-  isDryRun: boolean,
   sources: CounterSources,
 ): Promise<CounterReading> {
   const current = await readCount(check, sources);
   if (current.error !== null) return current;
   let hits = change.kind === 'reset' ? Infinity : 0;
   if (change.kind === 'credit') hits = change.hits;
-  if (change.kind === 'forgive')
-    hits = await claimForgivable(check, change.oldLimit, sources.billing, isDryRun);
   if (hits === 0) return await addNextQuota(current, check, sources);
   // Even an empty counter is announced, because a replica may remember a count from before a refund.
   const [untilMs, { lengthMs }] = [wallNow() + Math.ceil(current.resetMs), check.limit.window];

@@ -39,7 +39,7 @@ export interface CounterSources extends LockoutSources, GlobalModes {
   readonly rules: Pick<RuleSource, 'current'>;
   readonly overrides: ActiveOverrides;
   readonly limiter: Pick<Limiter, 'createPreview' | 'findInferenceEnd'>;
-  readonly billing: Pick<UsageRecorder, 'credit' | 'readTotals' | 'addForgiven'> | null;
+  readonly billing: Pick<UsageRecorder, 'credit'> | null;
   readonly requestLimits: Pick<RequestLimitLog, 'find'>;
 }
 
@@ -211,7 +211,7 @@ export async function readCount(check: Check, sources: CounterSources): Promise<
     windowMs: window.lengthMs,
     // Matching has already moved the rule's window to the billing day, if one is known.
     renewsAtMs: findPeriodEnd(rule, '', wallNow()) ?? undefined,
-    rejectedHits: classifyRejectedHits(rule, sources),
+    keepsRejectedHits: keepsRejectedHits(rule, sources),
     isShadowMode,
     isFromRequest,
   } as const;
@@ -232,8 +232,7 @@ export async function readCount(check: Check, sources: CounterSources): Promise<
   const error = await chargeCheck(check, sources.store);
   if (error !== null) return { ...emptyReading, error };
   const { after: before, resetMs } = check;
-  const keepsRetries = limitFields.rejectedHits === 'possible' && !isPaidLimit(rule);
-  const suggestedLimit = suggestLimit(rule, before, keepsRetries);
+  const suggestedLimit = suggestLimit(rule, before, limitFields.keepsRejectedHits);
   return { ...limitFields, suggestedLimit, before, after: before, resetMs, error: null };
 }
 
@@ -256,14 +255,11 @@ async function readNextQuotaMs(check: Check, { store }: CounterSources): Promise
   return (await chargeCheck(asking, store)) === null ? asking.resetMs : check.resetMs;
 }
 
-/** A single fixed window counts the hits that it rejects, as in envoyproxy/ratelimit. */
-function classifyRejectedHits(rule: Rule, sources: CounterSources): CounterReading['rejectedHits'] {
-  if (rule.limit.window.isMetered || rule.countsRejected || rule.shadowMode) return undefined;
-  if (sources.isGlobalShadowMode || isInQuotaMode(rule, sources.isGlobalQuotaMode))
-    return undefined;
-  return rule.options.keptPeriods === undefined || sources.billing === null
-    ? 'possible'
-    : 'recorded';
+/** A single fixed window counts the hits that it rejects, as in envoyproxy/ratelimit, unless it is a paid limit. */
+function keepsRejectedHits(rule: Rule, sources: CounterSources): boolean {
+  if (rule.limit.window.isMetered || rule.countsRejected || isPaidLimit(rule)) return false;
+  const isShadow = rule.shadowMode || sources.isGlobalShadowMode;
+  return !isShadow && !isInQuotaMode(rule, sources.isGlobalQuotaMode);
 }
 
 /**

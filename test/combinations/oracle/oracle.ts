@@ -9,7 +9,6 @@ import { isDeepStrictEqual } from 'node:util';
 import {
   type Call,
   type Entry,
-  type Forgiven,
   formatEntries,
   formatLimit,
   type LimitsFile,
@@ -213,30 +212,6 @@ export class Oracle {
     this.#setStates(
       this.#states.flatMap((state) => [...explore((choose) => creditAll(state, choose))]),
     );
-  }
-
-  /** Applies a raise's report that it forgave rejected hits. Throws a MismatchError unless a counter holds that many. */
-  observeForgiven({ entries, hits }: Forgiven): void {
-    const { now } = this.#context;
-    const client = formatEntries(stripBillingDay(entries));
-    const { fileLimits } = this.#match(entries, () => 0);
-    const periods = this.usage.listForgivable(hits, now).filter(({ limit }) => {
-      // A shared counter does not have the client's own value.
-      if (fileLimits.some((own) => own.counted === limit.counted)) return true;
-      const counted = limit.counted.split(',');
-      return client.split(',').every((entry) => counted.includes(entry));
-    });
-    const states = this.#states.flatMap((state) =>
-      periods.flatMap(({ limit, allowed }) => {
-        const counter = readCounter(state, limit, now, () => 0);
-        if (readCount(counter, limit, now) - hits < allowed) return [];
-        for (const cache of this.#caches) cache.credit(limit);
-        return new Map(state).set(limit.counterId, removeHits(counter, limit, hits, now));
-      }),
-    );
-    if (states.length === 0)
-      throw new MismatchError(['no free quota'], [`${hits} hits of ${client} forgiven`]);
-    this.#setStates(states);
   }
 
   /** Matches a descriptor that an operator names, with the limit that requests have supplied for it. */

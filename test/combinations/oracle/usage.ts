@@ -73,13 +73,6 @@ export class UsageModel {
     totals.uncredited += hits - credited;
   }
 
-  /** Lists the current periods with at least `hits` rejected hits, and the hits that each must keep. */
-  listForgivable(hits: number, now: number): { limit: Limit; allowed: number }[] {
-    return [...this.#periods.values()]
-      .filter(({ limit, rejected }) => limit.window.end > now && rejected >= hits)
-      .map(({ limit, allowed, refunded }) => ({ limit, allowed: allowed - refunded }));
-  }
-
   /**
    * Returns the sorted rows of the current or the previous period, without those that show only zeros. If Weir notes
    * that it inferred what a refund was for, its row in `listed` may deduct any part of the refunds of this period and

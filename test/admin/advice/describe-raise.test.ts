@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { AUTHOR, daily, define, startOperator, toTarget } from '../advice/operator.ts';
+import { AUTHOR, daily, define, startOperator, toTarget } from './operator.ts';
 
 const KEPT = define(`key: user, ${daily('keep_periods: 2')}`);
 const UPGRADE = 'customer set shop user=ann --plan pro';
