@@ -331,11 +331,14 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       expectWarning(await change('Unblock'), /every other address in 198.51.100.0\/24/);
     });
 
-    test('prefills enough forgiven hits to let the client in', async () => {
+    test('forgives enough hits to let in a client who keeps retrying', async () => {
       await send('shop', 'user=eager', 9);
       await openClient('shop', 'user=eager');
-      expect((await change('Forgive hits')).isGreen).toBe(true);
+      await click('Forgive hits');
+      await send('shop', 'user=eager', 20);
+      expect((await submit()).isGreen).toBe(true);
       expect((await send('shop', 'user=eager')).status).toBe(200);
+      expect((await send('shop', 'user=eager')).status).toBe(429);
     });
 
     test('shows the override of a rule that is in force, and previews a change from it', async () => {
@@ -478,7 +481,7 @@ describeWithChromium('verdicts in the console', (chromiumPath) =>
       await click('Top up');
       expectWarning(await submit({ 'Amount to add': '5' }), /Forgive hits/);
       await click('Forgive hits', page.locator('.toast'));
-      expect(await dialog().locator('pre').innerText()).toMatch(/--quota-only .*--hits 7/);
+      expect(await dialog().locator('pre').innerText()).toMatch(/--down-to 5 --quota-only/);
       expect((await submit()).isGreen).toBe(true);
       expect((await send('shop', 'user=paid', 5)).status).toBe(200);
       expect((await send('shop', 'user=paid')).status).toBe(429);

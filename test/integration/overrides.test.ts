@@ -44,7 +44,7 @@ test('applies an override on all replicas, including new ones and during a Redis
   ).toEqual([
     0,
     'user: 3/day instead of 1/day',
-    expect.stringMatching(/^user: 2 of 3 already used, .* --hits 1 --quota-only /),
+    expect.stringMatching(/^user: 2 of 3 already used, .* --down-to 1 --quota-only /),
     EVERYWHERE,
     ENDS,
   ]);

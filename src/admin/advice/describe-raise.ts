@@ -33,10 +33,12 @@ export async function describeRaise(
     const { entries, limit } = next;
     const old = findExceededLimit(earlier[index], next);
     if (limit === null || old === null) continue;
-    retries.push(suggestCredit(context, client.domain, next, limit.before - old));
+    retries.push(suggestCredit(context, client.domain, next, old));
     const descriptor = formatDescriptor(entries);
     const message = outcome.nextRequests.find((other) => other.descriptor === descriptor);
-    if (message !== undefined) message.suggestedCredit = limit.before - old;
+    if (message === undefined) continue;
+    message.suggestedCredit = limit.before - old;
+    message.suggestedCount = old;
   }
   const unread = later.find(({ limit }) => limit?.error && !limit.isLeased)?.limit;
   if (isDryRun && unread)
@@ -53,17 +55,20 @@ function findExceededLimit(
   if (limit.isUnlimited || (limit.windowMs ?? 0) <= SHORT_WINDOW_MS) return null;
   const old =
     before?.counters.find(({ counterId }) => counterId === limit.counterId)?.capacity ?? Infinity;
-  return limit.capacity > old && limit.before > old ? old : null;
+  // A limit of 0 does not count the requests that it rejects.
+  return old > 0 && limit.capacity > old && limit.before > old ? old : null;
 }
 
 function suggestCredit(
   { isConsole }: ReadContext,
   domain: string,
   { entries, limit }: NextRequest,
-  hits: number,
+  oldLimit: number,
 ): string {
   const { displayName: name, before: used, capacity } = limit as CounterReading;
-  const options = ['--limit', name, '--hits', String(hits), '--quota-only', '--reason', 'upgrade'];
+  const hits = used - oldLimit;
+  const amount = ['--down-to', String(oldLimit), '--quota-only'];
+  const options = ['--limit', name, ...amount, '--reason', 'upgrade'];
   const command = formatCommand('counter', 'credit', domain, formatDescriptor(entries), ...options);
   const rest = used < capacity ? `, so only ${capacity - used} remain` : '';
   const advice =

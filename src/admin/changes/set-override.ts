@@ -10,10 +10,10 @@ import {
 } from '../../customers/overrides/override-set.ts';
 import { describeSetOverride } from '../access/override-messages.ts';
 import type { Settled } from '../advice/describe-outcome.ts';
+import { describeRaise } from '../advice/describe-raise.ts';
 import { askNextRequests } from '../clients/next-requests.ts';
 import { ENTRIES_PER_REQUEST_MAX } from '../history.ts';
 import { recordChanges } from './change-log.ts';
-import { describeRaise } from '../advice/describe-raise.ts';
 import type { WriteContext } from './write-context.ts';
 
 interface SetChange {

@@ -9,6 +9,7 @@ import { wallNow } from '../../runtime/clocks.ts';
 import type { CounterChange, CounterReading, CounterSelection } from '../replica/replica.ts';
 import type { DayInUse } from './billing-days.ts';
 import { chargeCheck } from './descriptor-checks.ts';
+import { checkLowerable, lowerCount } from './lower-count.ts';
 import {
   addLockout,
   addNextQuota,
@@ -29,7 +30,7 @@ export async function changeCounters(
 ): Promise<readonly CounterReading[]> {
   const sources = isDryRun ? { ...live, store: new ReadOnlyStore(new Reads(live)) } : live;
   const resolved = await resolveSelection(selection, sources);
-  const isCredit = change.kind === 'credit' || change.kind === 'reset';
+  const isCredit = change.kind !== 'lift';
   const lifts = change.kind === 'lift' || change.kind === 'reset';
   if (isCredit) checkBillingDayUnambiguous(resolved.inferred);
   const visit = async (check: Check): Promise<CounterReading> => {
@@ -44,6 +45,7 @@ export async function changeCounters(
   const visitSkipped = (check: Check): Promise<unknown> => liftLockout(check, sources);
   return await visitCounters(resolved, sources, {
     isCredit,
+    ...(change.kind === 'lower' && { validate: checkLowerable }),
     visit,
     ...(lifts && { visitSkipped }),
   });
@@ -65,22 +67,26 @@ async function creditCounter(
 ): Promise<CounterReading> {
   const current = await readCount(check, sources);
   if (current.error !== null) return current;
-  let hits = change.kind === 'reset' ? Infinity : 0;
-  if (change.kind === 'credit') hits = change.hits;
-  if (hits === 0) return await addNextQuota(current, check, sources);
+  if (change.kind === 'lift') return await addNextQuota(current, check, sources);
   // Even an empty counter is announced, because a replica may remember a count from before a refund.
   const [untilMs, { lengthMs }] = [wallNow() + Math.ceil(current.resetMs), check.limit.window];
   const reading = { ...current, creditedCounter: { key: check.key, untilMs, lengthMs } };
+  if (change.kind === 'lower' && reading.before <= change.count)
+    return await addNextQuota(reading, check, sources);
   // Earlier rejections must not cancel the refunds of the requests that the credit lets in.
   if (isPaidCheck(check))
     await chargeCheck(createReturnedHitsCharge(check, -COUNT_MAX, sources), sources.store);
   if (reading.before === 0) return reading;
-  check.hits = Math.min(hits, reading.before);
-  check.isRefund = true;
-  const error = await chargeCheck(check, sources.store);
-  return error === null
-    ? await addNextQuota({ ...reading, after: check.after }, check, sources)
-    : { ...reading, error, isOutcomeUnknown: true };
+  let error: string | null;
+  if (change.kind === 'lower') error = await lowerCount(check, change.count, sources.store);
+  else {
+    check.hits = Math.min(change.kind === 'credit' ? change.hits : Infinity, reading.before);
+    check.isRefund = true;
+    error = await chargeCheck(check, sources.store);
+  }
+  if (error !== null) return { ...reading, error, isOutcomeUnknown: true };
+  const { before } = change.kind === 'lower' ? check : reading;
+  return await addNextQuota({ ...reading, before, after: check.after }, check, sources);
 }
 
 /** With 0 hits, only reads the bill. */

@@ -52,6 +52,8 @@ export interface ResolvedSelection extends CounterSelection {
 interface Visitor {
   /** Hits are subtracted, so each counter is visited once, even if its limit does not apply at present. */
   readonly isCredit?: boolean;
+  /** Receives the checks before any is visited, and may throw. */
+  readonly validate?: (checks: readonly Check[]) => void;
   readonly visit: (check: Check) => Promise<CounterReading>;
   /** Receives the selected limits that get no reading. */
   readonly visitSkipped?: (check: Check) => Promise<unknown>;
@@ -89,7 +91,7 @@ export async function resolveSelection(
 export async function visitCounters(
   { domain, entries, limit, lockouts = false, rules, descriptor }: ResolvedSelection,
   sources: CounterSources,
-  { isCredit = false, visit, visitSkipped }: Visitor,
+  { isCredit = false, validate, visit, visitSkipped }: Visitor,
 ): Promise<readonly CounterReading[]> {
   const override = sources.overrides.find(domain);
   const found = await findDescriptorChecks(rules, descriptor, override, sources.requestLimits);
@@ -117,6 +119,7 @@ export async function visitCounters(
   const distinct = selected
     .filter((check) => !isCredit || !selected.some((other) => sharesRequestCounter(check, other)))
     .filter((check) => !lockouts || !check.limit.isLeased);
+  validate?.(distinct);
   const readings = await Promise.all(
     distinct.map(async (check) => ({
       ...(await visit(check)),

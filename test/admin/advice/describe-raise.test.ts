@@ -50,7 +50,7 @@ test.each([
   await change('override set shop user=ann --limit 10');
   await allowed('user=ann', 20);
   await change('override clear shop user=ann');
-  expect(await change(UPGRADE)).not.toMatch(/no longer count|forgive|warning/);
+  expect(await change(UPGRADE)).not.toMatch(/forgive|warning/);
   expect(await allowed('user=ann', 6)).toBe(5);
 });
 
@@ -75,10 +75,14 @@ test('on a limit that is not paid, a raise warns, and offers the credit as a com
     await console('SetOverride', { override, lasts: '60s', validateOnly: true }),
   ).toMatchObject({
     effects: expect.arrayContaining([expect.stringMatching(/choose Forgive hits$/)]),
-    nextRequests: [{ outcome: 'rejected', rule: 'user', suggestedCredit: 25 }],
+    nextRequests: [
+      { outcome: 'rejected', rule: 'user', suggestedCredit: 25, suggestedCount: 5, capacity: 10 },
+    ],
   });
   const output = await change('override set shop user=ann --limit 10');
   expect(output).toMatch(/warning: user=ann is still rejected .* with 30 used/);
+  // The client retries while the operator reads the advice.
+  expect(await allowed('user=ann', 20)).toBe(0);
   await runPrinted(output);
   expect(await allowed('user=ann', 6)).toBe(5);
 });
