@@ -1,6 +1,7 @@
 /** Recoveries in which one replica has a client's hits, and another has its refunds or replays later. */
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { UNAVAILABLE } from '../guarded/failing-store.ts';
 import { SimulatedFleet } from './simulated-fleet.ts';
 
 const [A, B] = [0, 1];
@@ -155,3 +156,39 @@ test.each([100, 5000])(
     expect(fleet.allowed('user=ann@1875', 20, [A], 800)).toBe(20);
   },
 );
+
+describe("a replica whose copy of a sliding window began with a sibling's hits", () => {
+  /** A steady client at 90% of its limit. */
+  const sendSteadily = (fleet: SimulatedFleet, requests: number, route: number): number =>
+    fleet.allowed('user=ann@1125', requests, [route], 400);
+
+  test.each([2, 20])(
+    'dates the rest of its first reading as older than %i of those',
+    async (hits) => {
+      using fleet = startFleet('sliding_window');
+      sendSteadily(fleet, 60, B);
+      // Only B notices the fault, as when Redis is full and A gets no request.
+      fleet.redis.failure = UNAVAILABLE;
+      sendSteadily(fleet, hits, B);
+      fleet.redis.failure = null;
+      fleet.replicas[B]!.guard.replay.schedule();
+      await setImmediate();
+      sendSteadily(fleet, 1, A);
+      fleet.fail();
+      expect(sendSteadily(fleet, 40, A)).toBe(40);
+    },
+  );
+
+  test('does not take their replay for new hits after several readings that lack them', async () => {
+    using fleet = startFleet('sliding_window');
+    fleet.redis.failure = UNAVAILABLE;
+    sendSteadily(fleet, 60, B);
+    fleet.redis.failure = null;
+    sendSteadily(fleet, 3, A);
+    fleet.replicas[B]!.guard.replay.schedule();
+    await setImmediate();
+    sendSteadily(fleet, 1, A);
+    fleet.fail();
+    expect(sendSteadily(fleet, 40, A)).toBe(40);
+  });
+});
