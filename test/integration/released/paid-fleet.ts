@@ -9,11 +9,9 @@ import { pause, until } from '../../support/waiting.ts';
 
 export const QUOTAS = { free: 10, basic: 200_000, pro: 300_000 } as const;
 
-/** The customer guide's limits, with a burst limit that the traffic never reaches. */
-const FILES = {
-  'shop.yaml': `domain: shop
+/** The customer guide's limits, without `charge`, and with a burst limit that the traffic never reaches. */
+const LIMITS = `domain: shop
 customer_key: customer
-charge: all_or_nothing
 costs: upfront
 descriptors:
   - key: customer
@@ -26,8 +24,7 @@ descriptors:
       keep_periods: 3
     descriptors:
       - { key: meter, value: requests, rate_limit: { name: burst, unit: minute, requests_per_unit: 100000 } }
-`,
-};
+`;
 const REQUEST_GAP_MS = 20;
 /** Longer than the fixture's REDIS_TIMEOUT. */
 const CALL_MS_MAX = 30_000;
@@ -55,6 +52,7 @@ export class PaidFleet {
   /** The replicas that get traffic, oldest first. */
   readonly replicas: Replica[] = [];
   readonly #redisPort: number;
+  readonly #files: Readonly<Record<string, string>>;
   readonly #customers = new Map<string, Customer>();
   readonly #senders: Promise<void>[] = [];
   readonly #resources = new AsyncDisposableStack();
@@ -62,14 +60,16 @@ export class PaidFleet {
   readonly #surprises: string[] = [];
   #isSending = true;
 
-  constructor(redisPort: number) {
+  /** `charge` is a line for the top of the limits file. */
+  constructor(redisPort: number, charge: string) {
     this.#redisPort = redisPort;
+    this.#files = { 'shop.yaml': `${charge}\n${LIMITS}` };
   }
 
   async addReplica(main: string): Promise<void> {
     const adminPort = await freePort();
     const env = { ADMIN_PORT: String(adminPort) };
-    const options = { files: FILES, redisPort: this.#redisPort, main, env };
+    const options = { files: this.#files, redisPort: this.#redisPort, main, env };
     const service = this.#resources.use(await startService(options));
     const ready = `http://127.0.0.1:${service.ports.http}/ready`;
     await service.child.ready(async () => (await fetch(ready, { method: 'HEAD' })).ok);

@@ -68,41 +68,50 @@ async function readBills(fleet: PaidFleet, main: string): Promise<Record<string,
 }
 
 describeWithReleased(PREVIOUS_RELEASE, 'an upgrade and a rollback under traffic', (previous) => {
-  test('fail no call, keep plans, blocks and overrides, and bill exactly the allowed hits', async () => {
-    await ensureTimeInWindow(86_400, 120);
-    const directory = mkdtempSync(join(tmpdir(), 'weir-redis-'));
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
-    const args = ['--dir', directory, '--appendonly', 'yes'];
-    await using redis = await startRedis({ args });
-    await using fleet = new PaidFleet(redis.port);
-    await startSelling(fleet, previous);
-    await applyChanges(fleet, previous, 'old', CHANGES);
+  test.each(['', 'charge: all_or_nothing'])(
+    'fail no call, keep plans, blocks and overrides, and bill exactly the allowed hits, with %j',
+    async (charge) => {
+      await ensureTimeInWindow(86_400, 120);
+      const directory = mkdtempSync(join(tmpdir(), 'weir-redis-'));
+      onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+      const args = ['--dir', directory, '--appendonly', 'yes'];
+      await using redis = await startRedis({ args });
+      await using fleet = new PaidFleet(redis.port, charge);
+      await startSelling(fleet, previous);
+      await applyChanges(fleet, previous, 'old', CHANGES);
 
-    await fleet.replaceOldest(SERVICE_MAIN);
-    await applyChanges(fleet, SERVICE_MAIN, 'mixed', CHANGES);
-    await fleet.replaceOldest(SERVICE_MAIN);
+      await fleet.replaceOldest(SERVICE_MAIN);
+      await applyChanges(fleet, SERVICE_MAIN, 'mixed', CHANGES);
+      await fleet.replaceOldest(SERVICE_MAIN);
 
-    await redis.stop();
-    await fleet.awaitRounds(30);
-    for (const { service } of fleet.replicas) {
-      const readLocal = () => service.metricSum('weir_degraded_charges_total', 'mode="local"');
-      await expect.poll(readLocal).toBeGreaterThan(0);
-    }
-    await using _ = await startRedis({ args, port: redis.port });
+      await redis.stop();
+      await fleet.awaitRounds(30);
+      for (const { service } of fleet.replicas) {
+        const readLocal = () => service.metricSum('weir_degraded_charges_total', 'mode="local"');
+        await expect.poll(readLocal).toBeGreaterThan(0);
+      }
+      await using _ = await startRedis({ args, port: redis.port });
 
-    await fleet.replaceOldest(SERVICE_MAIN);
-    await applyChanges(fleet, SERVICE_MAIN, 'old', REVERSALS);
-    await applyChanges(fleet, SERVICE_MAIN, 'new', CHANGES);
+      await fleet.replaceOldest(SERVICE_MAIN);
+      await applyChanges(fleet, SERVICE_MAIN, 'old', REVERSALS);
+      await applyChanges(fleet, SERVICE_MAIN, 'new', CHANGES);
+      // The changelog's step for retries that the previous release has counted.
+      const free = 'shop customer=free --limit monthly';
+      await fleet.weir(
+        SERVICE_MAIN,
+        `counter credit ${free} --down-to ${QUOTAS.free} --reason upgrade`,
+      );
 
-    await fleet.replaceOldest(previous);
-    await applyChanges(fleet, previous, 'mixed', REVERSALS);
-    await fleet.replaceOldest(previous);
-    await fleet.replaceOldest(previous);
+      await fleet.replaceOldest(previous);
+      await applyChanges(fleet, previous, 'mixed', REVERSALS);
+      await fleet.replaceOldest(previous);
+      await fleet.replaceOldest(previous);
 
-    const allowed = await fleet.stopTraffic();
-    expect(allowed['free']).toBe(QUOTAS.free);
-    await expect.poll(() => readBills(fleet, previous), { interval: 500 }).toEqual(allowed);
-    await fleet.addReplica(SERVICE_MAIN);
-    expect(await readBills(fleet, SERVICE_MAIN)).toEqual(allowed);
-  });
+      const allowed = await fleet.stopTraffic();
+      expect(allowed['free']).toBe(QUOTAS.free);
+      await expect.poll(() => readBills(fleet, previous), { interval: 500 }).toEqual(allowed);
+      await fleet.addReplica(SERVICE_MAIN);
+      expect(await readBills(fleet, SERVICE_MAIN)).toEqual(allowed);
+    },
+  );
 });
