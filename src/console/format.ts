@@ -53,7 +53,7 @@ export function capitalize(text: string): string {
 
 /** Capitalizes an API message. A leading name, such as `weir-0:`, keeps its letter case. */
 export function capitalizeMessage(text: string): string {
-  return /^(?:an|the|no|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text;
+  return /^(?:an|the|no|only|other|cannot|replicas|with) /.test(text) ? capitalize(text) : text;
 }
 
 /** Capitalizes an API message and adds a period. */

@@ -34,7 +34,7 @@ describeWithChromium('plans in the console', (chromiumPath) => {
     return { shop, page, see, change, open };
   }
 
-  test('a trial, a top-up and a downgrade, from the search box', async () => {
+  test('a trial, a top-up and a downgrade from the search box, and an import that removes the plan', async () => {
     const { shop, page, see, change, open } = await start();
     await open('overview');
     await page.getByRole('combobox', { name: 'Search' }).fill('acme');
@@ -67,6 +67,20 @@ describeWithChromium('plans in the console', (chromiumPath) => {
     });
     await open('customers');
     await see('tokens=+10');
+
+    // Only an import that removes unlisted customers asks for a confirmation, which precedes the examples.
+    await page.getByRole('button', { name: 'Import CSV' }).click();
+    const buffer = Buffer.from('customer,plan\nacme,\n');
+    await page.getByLabel('CSV file').setInputFiles({ name: 'a.csv', mimeType: '', buffer });
+    await page.getByLabel('Reason').fill('r');
+    for (const isReplace of [false, true]) {
+      await page.getByLabel('Remove the customers').setChecked(isReplace);
+      await page.getByRole('button', { name: 'Preview import' }).click();
+      await see('Examples');
+      const text = await page.getByRole('dialog').innerText();
+      expect(/confirm:\s+Remove .*Examples/s.test(text), text).toBe(isReplace);
+      await page.getByRole('button', { name: 'Back' }).click();
+    }
   });
 
   test('a meter leads to the whole customer, whose verdict covers every meter', async () => {

@@ -17,7 +17,7 @@ import { renderTable } from '../components/table.ts';
 import { type Content, el } from '../element.ts';
 import { capitalize, formatImportCounts, formatNumber } from '../format.ts';
 import { useSession } from '../session.ts';
-import { formatCommand } from './change.ts';
+import { formatCommand, listWarnings } from './change.ts';
 import { COMMIT_TIMEOUT_MS, describeBillingDays, describeRecord } from './customer-changes.ts';
 import { uploadFile } from './customer-file.ts';
 import {
@@ -85,7 +85,7 @@ export function ImportDialog({ domain }: { domain: string }): JSX.Element {
         'div.field',
         { ref: output, tabIndex: -1, 'aria-live': 'polite' },
         el('h3', 'Preview'),
-        renderStage(stage),
+        renderStage(stage, form.replace),
       ),
     ],
     command: formatCommand(
@@ -203,7 +203,7 @@ function useImport(): {
   return { stage, preview, commit, goBack: () => void edit([]) };
 }
 
-function renderStage(stage: Stage): Content {
+function renderStage(stage: Stage, isReplace: boolean): Content {
   if (stage.kind === 'uploading')
     return renderNote('neutral', `Checked ${formatCount(stage.rows, 'row')}…`);
   if (stage.kind === 'editing')
@@ -218,7 +218,7 @@ function renderStage(stage: Stage): Content {
   const warnings = [
     ...describeAccessChanges(stage.preview.accessChanges).map((text) => `The import ${text}.`),
     ...stage.upload.notices,
-    ...stage.preview.warnings,
+    ...listWarnings({ effects: [], warnings: stage.preview.warnings }),
     ...describeBillingDays(stage.preview.newCounters),
   ];
   return [
@@ -237,6 +237,8 @@ function renderStage(stage: Stage): Content {
           `Kept because the file has no blocked column: ${formatCount(keptBlocked, 'blocked customer')}`,
         ),
     ),
+    // As in the CLI, a row that empties a record needs no confirmation, because the operator can see it in the file.
+    isReplace && needsConfirmation(stage.preview) && renderConfirmation(stage.preview),
     warnings.length > 0 && renderNote('warning', renderLines(warnings)),
     renderTable({
       rows: sample.slice(0, Math.max(removed, SAMPLE_ROWS_MAX)),
@@ -257,15 +259,21 @@ function renderStage(stage: Stage): Content {
         },
       ],
     }),
-    // The browser does not submit the form until a required checkbox is checked.
-    needsConfirmation(stage.preview) &&
-      el(
-        'label.checkbox',
-        el('input', { type: 'checkbox', required: true }),
-        `Remove ${describeRemovals(stage.preview)}`,
-      ),
     stage.kind === 'committing' && renderNote('neutral', 'Importing…'),
   ];
+}
+
+/** The browser does not submit the form until a required checkbox is checked. */
+function renderConfirmation(preview: CommitImportResponse): Content {
+  return renderNote(
+    'bad',
+    el('p', 'The file omits or empties many records. Check that it is complete, and confirm:'),
+    el(
+      'label.checkbox',
+      el('input', { type: 'checkbox', required: true }),
+      `Remove ${describeRemovals(preview)}`,
+    ),
+  );
 }
 
 function renderLines(lines: readonly string[]): Content {

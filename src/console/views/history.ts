@@ -111,7 +111,7 @@ export function renderHistory(entries: readonly HistoryEntry[], showsTarget: boo
       showsTarget && { title: 'Target', kind: 'secondary', render: renderTarget },
       {
         title: 'Author and reason',
-        render: ({ by, reason }) => [by, el('small', reason)],
+        render: ({ by, reason }) => [el('span.name', by), el('small', reason)],
       },
     ],
   });
