@@ -115,6 +115,20 @@ describe('a gateway that refunds its rejections', () => {
 });
 
 describe("a served request's refund", () => {
+  test.each([
+    [
+      'lowers the bill after rejections by another rule',
+      'billed=a;burst=a x2, billed=a;burst=a rejected',
+      2,
+      1,
+    ],
+    ["leaves the bill after the limit's own rejections", 'billed=a x5, billed=a rejected', 5, 5],
+  ])('that is declared as reported %s', async (_, steps, count, bill) => {
+    const fleet = runScenario(FILE, `${steps}, billed=a,weir_cost=reported@-1`);
+    const [check] = fleet.read('billed=a') as [Check];
+    expect([check.after, await fleet.recorders[0]?.credit(check, 0)]).toEqual([count, bill]);
+  });
+
   testScenarios(FILE, {
     'returns quota after a raise': `${retryAtLimit('customer=a')}, customer customer=a pro, customer=a@-2,
       count customer=a 3`,
