@@ -223,7 +223,7 @@ test('changes that leave a client locked out say so, and a lift then keeps its c
   await a.allowed('user=ann', 4);
   expect(await run(a, 'customer list shop --blocked')).toContain('weir lockout list');
   expect(await run(b, 'lockout list shop')).toMatch(
-    /^0\nDESCRIPTOR +LIMIT +USED +ENDS IN\nuser=ann +user +4 of 3 +\d+ \w+$/,
+    /^0\nDESCRIPTOR +LIMIT +USED +ENDS IN\nuser=ann +user +3 of 3 +\d+ \w+$/,
   );
   expect(await run(a, 'lockout lift shop user=ann')).toMatch(/^1\n.*lockout kept.* add --reset$/);
   for (const [command, flag] of [
@@ -242,11 +242,11 @@ test('changes that leave a client locked out say so, and a lift then keeps its c
   );
   expect(await a.allowed('user=ann', 1)).toBe(0);
   expect(await run(a, 'lockout lift shop user=ann')).toBe(
-    '0\nuser=ann: user: lockout lifted, 4 of 5000 used',
+    '0\nuser=ann: user: lockout lifted, 3 of 5000 used',
   );
-  expect([await a.allowed('user=ann', 1), await a.counts('user=ann')]).toEqual([1, [5]]);
+  expect([await a.allowed('user=ann', 1), await a.counts('user=ann')]).toEqual([1, [4]]);
   expect(await run(b, 'lockout lift shop user=ann')).toBe('0\nno lockouts');
-  expect(await run(b, 'history shop user=ann')).toMatch(/bob +lockout-lifted .*4 used, locked out/);
+  expect(await run(b, 'history shop user=ann')).toMatch(/bob +lockout-lifted .*3 used, locked out/);
 });
 
 test('a lift with --reset warns about the counts that can still reject the client', {

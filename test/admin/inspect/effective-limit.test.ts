@@ -58,7 +58,7 @@ test('explain says that a value is also counted elsewhere only if that counter h
   const { weir, allowed } = await startReplica(`domain: shop
 descriptors: [{ key: remote_address, ${limit} }, { key: masked_remote_address, ${limit} }]`);
   const readAlternative = async () => (await weir('explain', 'shop', '192.0.2.7'))[2];
-  await allowed('remote_address=192.0.2.7', 6);
+  await allowed('remote_address=192.0.2.7', 5);
   expect(await readAlternative()).toBe('It also matches masked_remote_address=192.0.2.7/32.');
   await allowed('masked_remote_address=192.0.2.7/32', 1);
   expect(await readAlternative()).toBe('It is also counted as masked_remote_address=192.0.2.7/32.');
