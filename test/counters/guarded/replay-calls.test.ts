@@ -45,7 +45,7 @@ test('replays 100 counters at a time, as soon as a request succeeds', () => {
   send('other');
   inner.hold();
   send('other');
-  expect(wait(2 * POLL_MS)).toEqual([100]);
+  expect(wait(POLL_MS)).toEqual([100]);
   inner.release();
   expect([wait(10), vi.getTimerCount()]).toEqual([[100, 1], 0]);
 });
@@ -57,6 +57,27 @@ test('replays a large ledger in larger calls, of at most 500 counters', () => {
   const sizes = wait(2 * POLL_MS);
   expect([sizes[0], Math.max(...sizes), sizes.at(-2)]).toEqual([500, 500, 100]);
   expect(sizes.length).toBeLessThan(150);
+});
+
+test('replays to a distant Redis in the largest calls after a second', () => {
+  const { inner, miss, wait } = createFixture();
+  const replaySlowly = (calls: number): number[] => {
+    inner.failure = null;
+    inner.hold();
+    const sizes = wait(POLL_MS + 1);
+    for (let call = 1; call < calls; call += 1) {
+      vi.advanceTimersByTime(400);
+      inner.release();
+      inner.hold();
+      sizes.push(...wait(1));
+    }
+    inner.release();
+    return [...sizes, ...wait(POLL_MS)];
+  };
+  miss(1300);
+  expect(replaySlowly(5)).toEqual([100, 100, 100, 500, 500]);
+  miss(200);
+  expect(replaySlowly(1)).toEqual([100, 100]);
 });
 
 test.each([
