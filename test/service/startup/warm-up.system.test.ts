@@ -1,7 +1,8 @@
 import { Redis } from 'ioredis';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { HybridClock } from '../../../src/core/hlc/hybrid-clock.ts';
 import { ActiveOverrides } from '../../../src/customers/overrides/active-overrides.ts';
+import * as v8Flags from '../../../src/runtime/v8-flags.ts';
 import { warmUp } from '../../../src/service/startup/warm-up.ts';
 import { getRedisProxy } from '../../../src/service/stores/redis-proxy.ts';
 import type { RedisSettings } from '../../../src/settings/settings.ts';
@@ -73,6 +74,12 @@ test.each(['exact', 'reference'])(
     expect(await countScriptCalls()).toBeLessThan(100);
   },
 );
+
+test('does not postpone TurboFan beyond its end, which would spoil the saved bytecode', async () => {
+  using postpone = vi.spyOn(v8Flags, 'postponeTurboFan');
+  await runWarmUp({ REDIS_URL: `127.0.0.1:${(await startObservedRedis()).port}` }, EVENT_MS_MAX);
+  expect(postpone).not.toHaveBeenCalled();
+});
 
 test('ends after its first step if Redis is slow', async () => {
   const { port, countScriptCalls, countConnections } = await startObservedRedis();
