@@ -129,7 +129,13 @@ export function createReplication(
 export function createReplicaFollower(settings: Settings, context: ReplicaContext): SideListener[] {
   if (settings.server.admin !== null) return [];
   const sync = new SyncRunner(settings, context);
-  return [{ listen: () => sync.start().then(() => 0), close: () => sync.stop() }];
+  return [
+    {
+      listen: () => sync.start().then(() => 0),
+      close: () => sync.stop(),
+      flush: () => sync.flush(),
+    },
+  ];
 }
 
 /**
@@ -196,6 +202,10 @@ class AdminProbe implements SideListener {
     if (this.#started === null) return;
     await awaitWithin(this.#started, graceMs);
     await Promise.all(this.#followers.map((follower) => follower.close(graceMs)));
+  }
+
+  async flush(): Promise<void> {
+    await Promise.all(this.#followers.map(async (follower) => follower.flush?.()));
   }
 
   async #probe(shared: SharedRedis, number = 0): Promise<void> {

@@ -9,6 +9,7 @@ export class SyncRunner {
   readonly #context: ReplicaContext;
   /** Null before `start` and after `stop`. */
   #sync: Promise<ReplicaSync> | null = null;
+  #stopped: ReplicaSync | null = null;
 
   constructor(settings: Settings, context: ReplicaContext) {
     this.#settings = settings;
@@ -42,6 +43,12 @@ export class SyncRunner {
   async stop(): Promise<void> {
     const sync = this.#sync;
     this.#sync = null;
-    await (await sync?.catch(() => null))?.stop();
+    this.#stopped = (await sync?.catch(() => null)) ?? null;
+    await this.#stopped?.stop();
+  }
+
+  /** Call it after `stop`. Never rejects. */
+  async flush(): Promise<void> {
+    await this.#stopped?.flush();
   }
 }

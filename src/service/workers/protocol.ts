@@ -3,6 +3,7 @@
  * serialized with structured cloning.
  */
 import { availableParallelism } from 'node:os';
+import type { KeptRejections } from '../../admin/replica/kept-rejections.ts';
 import type { ReplicaQueries } from '../../admin/replica/replica.ts';
 import type { DescriptorSlice } from '../../config/reload/descriptor-slice.ts';
 import type { OperationErrorCode } from '../../core/operation-error.ts';
@@ -96,6 +97,8 @@ export type WorkerReport =
    * descriptor for the new one.
    */
   | { readonly kind: 'connection-ack'; readonly connections: number }
+  /** Sent once, when the worker has drained. */
+  | { readonly kind: 'kept-rejections'; readonly kept: KeptRejections }
   | { readonly kind: 'counts'; readonly counts: CountsReport }
   | { readonly kind: 'process-metrics'; readonly state: RegistrySnapshot }
   | { readonly kind: 'result'; readonly id: number; readonly result: unknown }

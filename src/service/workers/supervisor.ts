@@ -138,6 +138,7 @@ export class Supervisor implements WorkerListener {
     const { pool, rollout, workers, logger } = this.#deps;
     if (report.kind === 'ready') rollout.markReady(worker, report.version);
     else if (report.kind === 'failed') this.#handleStartFailure(worker, report.text);
+    else if (report.kind === 'kept-rejections') pool.keepRejections(report.kept);
     else if (report.kind === 'serving') {
       logger.info('a worker is serving', { worker: worker.number, pid: worker.pid });
       if (pool.count('serving') === workers) this.#allServing.resolve(undefined);

@@ -26,7 +26,14 @@ export interface WorkerDependencies {
   };
   readonly overrides: { put(set: OverrideSet): void };
   readonly replica: ReplicaQueries &
-    Pick<Replica, 'isStoreUnresponsive' | 'lacksRecords' | 'getMembership' | 'whyUnhealthy'>;
+    Pick<
+      Replica,
+      | 'isStoreUnresponsive'
+      | 'lacksRecords'
+      | 'getMembership'
+      | 'whyUnhealthy'
+      | 'selectKeptRejections'
+    >;
   /** The worker exits with code 1 if its shutdown takes longer than this. */
   readonly stopMsMax: DurationMs;
   readonly exit: (code: number) => void;
@@ -66,7 +73,7 @@ export class Worker {
     void link.send({ kind: 'serving' });
   }
 
-  /** Drains, sends the final counts and exits the process. */
+  /** Drains, sends its rejections and the final counts, and exits the process. */
   stop(): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
@@ -74,10 +81,11 @@ export class Worker {
   }
 
   async #stop(): Promise<void> {
-    const { service, exit, stopMsMax } = this.#deps;
+    const { service, link, replica, exit, stopMsMax } = this.#deps;
     setTimeout(() => exit(1), stopMsMax).unref();
     await service.stop();
     clearInterval(this.#heartbeatTimer);
+    await link.send({ kind: 'kept-rejections', kept: replica.selectKeptRejections() });
     await this.#sendCounts();
     exit(0);
   }
