@@ -214,6 +214,11 @@ test.each<Row<Case>>([
     new RegExp(`^harm.*${SUSPECT}$`),
   ],
   [
+    'blocks that are filed under the minute before their import',
+    { steps: [BLOCKS], ...importAt(-0.05, { blocked: 9 }) },
+    /blocks 9 customers \$ weir customer undo/,
+  ],
+  [
     'blocks that began before an import',
     { steps: times(4, BLOCKS), ...importAt(1, { blocked: 99 }) },
     new RegExp(`^harm.*${SUSPECT}$`),
