@@ -251,7 +251,9 @@ function applyRefund(
   const { limit, hits, takenAt } = reading;
   const uncanceled = hits - choose(Math.min(hits, cache.uncountedHits(limit)) + 1);
   const taken =
-    returned !== null && isPaid(limit) ? takeReturned(returned, limit, uncanceled, now) : 0;
+    returned !== null && isPaid({ ...limit, chargesAll: false })
+      ? takeReturned(returned, limit, uncanceled, now)
+      : 0;
   const counter = removeHits(reading.counter, limit, uncanceled - taken, now, takenAt);
   return { ...reading, counter, count: readCount(counter, limit, now) };
 }

@@ -114,6 +114,19 @@ describe('a gateway that refunds its rejections', () => {
   });
 });
 
+test('a refund at a replica that has charge: all cancels the hit that another has returned', () => {
+  const store = new MemoryCounterStore({ now: () => 7_200_000 });
+  const [paid, all] = ['', 'charge: all\n'].map((charge) =>
+    createWorld(parseTestDescriptors(`domain: d\n${charge}${FILE}`), {
+      store,
+      sharedKeyPrefix: '',
+    }),
+  );
+  for (let sent = 0; sent < 6; sent++) paid?.ask('customer=a');
+  all?.ask('customer=a@-1');
+  expect(paid?.ask('customer=a').overallCode).toBe(Code.OVER_LIMIT);
+});
+
 describe("a served request's refund", () => {
   test.each([
     [
