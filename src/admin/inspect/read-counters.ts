@@ -235,7 +235,11 @@ export async function readCount(check: Check, sources: CounterSources): Promise<
   const error = await chargeCheck(check, sources.store);
   if (error !== null) return { ...emptyReading, error };
   const { after: before, resetMs } = check;
-  const suggestedLimit = suggestLimit(rule, before, limitFields.keepsRejectedHits);
+  const suggestedLimit = suggestLimit(
+    rule,
+    before,
+    limitFields.keepsRejectedHits && !isPaidLimit(rule),
+  );
   return { ...limitFields, suggestedLimit, before, after: before, resetMs, error: null };
 }
 
@@ -258,9 +262,12 @@ async function readNextQuotaMs(check: Check, { store }: CounterSources): Promise
   return (await chargeCheck(asking, store)) === null ? asking.resetMs : check.resetMs;
 }
 
-/** A single fixed window counts the hits that it rejects, as in envoyproxy/ratelimit, unless it is a paid limit. */
+/**
+ * A single fixed window counts the hits that it rejects, as in envoyproxy/ratelimit. A paid limit keeps only inferred costs,
+ * and the hits that a replica of the previous release has rejected.
+ */
 function keepsRejectedHits(rule: Rule, sources: CounterSources): boolean {
-  if (rule.limit.window.isMetered || rule.countsRejected || isPaidLimit(rule)) return false;
+  if (rule.limit.window.isMetered || rule.countsRejected) return false;
   const isShadow = rule.shadowMode || sources.isGlobalShadowMode;
   return !isShadow && !isInQuotaMode(rule, sources.isGlobalQuotaMode);
 }

@@ -32,6 +32,14 @@ test('an edit of the file gives a paid limit its added requests', async () => {
   expect(await allowed('user=ann', 11)).toBe(10);
 });
 
+test('a raise offers a credit for the inferred costs that a paid limit has rejected', async () => {
+  const { change, allowed, runPrinted, send } = await startOperator(KEPT);
+  await send('user=other@0');
+  expect(await allowed('user=ann@5', 6)).toBe(1);
+  await runPrinted(await change(UPGRADE));
+  expect(await allowed('user=ann', 11)).toBe(10);
+});
+
 test('rejections before a credit cancel no later refund', async () => {
   const { change, allowed, counts, send } = await startOperator(KEPT);
   await allowed('user=ann', 30);
