@@ -28,7 +28,7 @@ import { applyMasks, type FoundDescriptor, type TrafficContext } from './traffic
 const DESCRIPTORS_MAX = 50;
 const OVERRIDDEN_MAX = 10;
 /** A longer `values` list is treated like a rule for any value. */
-const LISTED_VALUES_MAX = 5;
+export const LISTED_VALUES_MAX = 5;
 const SUGGESTIONS_MAX = 2;
 const NODES_PER_STEP = 1000;
 /** Nested `values` lists multiply the ways to reach a node, so a walk can be far longer than the limits file. */

@@ -12,6 +12,7 @@ import {
   type StoredEntries,
   type StoredEntry,
 } from '../replica/rejections.ts';
+import { LISTED_VALUES_MAX } from './descriptor-search.ts';
 
 /** Hashing this many values of one level of a limits file takes a few milliseconds. */
 const SPELLED_VALUES_MAX = 1000;
@@ -55,7 +56,11 @@ function findSpelled(
 ): string | undefined {
   if (node === null) return undefined;
   const spelled = SPELLED_VALUES.getOrInsertComputed(node, () => {
-    const texts = node.children().flatMap(({ spec }) => spec.values ?? [spec.value]);
+    // A longer list may hold API keys, and no other method lists its values.
+    const texts = node
+      .children()
+      .map(({ spec }) => spec.values ?? [spec.value])
+      .flatMap((values) => (values.length <= LISTED_VALUES_MAX ? values : []));
     return new Map(
       texts.take(SPELLED_VALUES_MAX).map((text) => [crc32(hashValue?.(text) ?? text), text]),
     );

@@ -163,6 +163,19 @@ test('restores the values of the limits file if values are hashed', async () => 
   expect(output).not.toContain('rule:');
 });
 
+test('keeps the values of a long list hashed, because no other method shows them', async () => {
+  const limits = define(
+    `key: user, ${limit('per-user', 0)}`,
+    `key: method, values: [GET, POST], ${limit('per-method', 9)}`,
+    `key: api_key, values: [k1, k2, k3, k4, k5, k6], ${limit('partners', 9)}`,
+  );
+  const shop = await startAlone(limits, { VALUE_HASH_KEY_FILE: writeFile('0123456789abcdef') });
+  await shop.send('user=ann + method=POST + api_key=k6');
+  const [row] = await search(shop, 'ann');
+  expect(row?.['request']).toEqual(expect.arrayContaining(['user=ann', 'method=POST', '']));
+  expect(await search(shop, 'k6')).toMatchObject([{ client: 'api_key=k6' }]);
+});
+
 test("searches all of a token's domains at once, and no other", async () => {
   const [root, restricted] = ['root', 'some'].map((name) => name.padEnd(16, '0'));
   const domains = Array.from({ length: 12 }, (_, index) => `d${index}`);
