@@ -120,6 +120,18 @@ export function listRejectionGaps({ gaps, crowds }: ListRejectionsResponse): str
   return [...unrecorded, ...gaps.map(localizeTimes)].map((gap) => toSentence(`Incomplete: ${gap}`));
 }
 
+/** A crowd is no evidence that the client sends its descriptor. */
+export function isOnlyCrowd(
+  descriptor: string,
+  listing: ListRejectionsResponse | undefined,
+): boolean {
+  const { crowds = [], rejections = [] } = listing ?? {};
+  return (
+    crowds.some((crowd) => crowd.descriptor === descriptor) &&
+    !rejections.some(({ request }) => request.includes(descriptor))
+  );
+}
+
 export function formatImportCounts(counts: ImportCounts | undefined): string {
   const kinds = ['added', 'changed', 'removed', 'unchanged'] as const;
   return kinds.map((kind) => `${formatNumber(counts?.[kind] ?? 0)} ${kind}`).join(', ');

@@ -98,6 +98,9 @@ test('blames a crowd only on a client that has sent requests', async () => {
   });
   expect((await judge(shop, 'user=ann')).others).toEqual([expect.stringMatching(SITE_REJECTS)]);
   expect((await judge(shop, 'user=idle')).others).toEqual([]);
+  const output = await shop.run('weir explain shop user=ann');
+  expect(output).toContain('shared limit, if this client uses it: site=all is rejected');
+  expect(output).not.toContain('next request:');
 });
 
 test('records a rejected CHECK, and no CONSUME, which rejects nothing', async () => {
