@@ -124,7 +124,7 @@ test('a refund at a replica that has charge: all cancels the hit that another ha
   );
   for (let sent = 0; sent < 6; sent++) paid?.ask('customer=a');
   all?.ask('customer=a@-1');
-  expect(paid?.ask('customer=a').overallCode).toBe(Code.OVER_LIMIT);
+  expect(paid?.ask('customer=a')).toHaveProperty('overallCode', Code.OVER_LIMIT);
 });
 
 describe("a served request's refund", () => {
