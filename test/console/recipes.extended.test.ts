@@ -9,7 +9,7 @@ import {
 import { describeWithChromium } from '../support/programs.ts';
 import { formatRequest } from '../support/replica-pair.ts';
 import { startService } from '../support/service.ts';
-import { expectRejection, openConsole } from './recipe-search.ts';
+import { expectRejection, openConsole, searchWithEnter } from './recipe-search.ts';
 
 const CASES = listRejectionCases();
 const FILES = buildCaseFiles(CASES);
@@ -40,7 +40,10 @@ async function startFleet(chromiumPath: string) {
   await expect
     .poll(async () => (await asked.weir('explain', CASES[0]?.domain ?? '', 'nobody')).join())
     .toContain('on 3 running replicas');
-  return await openConsole(chromiumPath, asked.url);
+  return {
+    page: await openConsole(chromiumPath, asked.url),
+    stopOthers: () => Promise.all([workers.stop(), other.stop()]),
+  };
 }
 
 describeWithChromium("the console's search finds every limit of every recipe", (chromiumPath) => {
@@ -63,7 +66,22 @@ describeWithChromium("the console's search finds every limit of every recipe", (
   });
 
   test('on two other replicas, of which one has two workers', TIMEOUT, async () => {
-    const page = await startFleet(chromiumPath);
+    const { page } = await startFleet(chromiumPath);
     for (const { given, id } of SAMPLE) await expectRejection(page, given, id);
+  });
+
+  test('after the replicas that rejected the client have stopped', TIMEOUT, async () => {
+    const { page, stopOthers } = await startFleet(chromiumPath);
+    await stopOthers();
+    // A stopping replica keeps the descriptor that caused each rejection, but not the rest of the request.
+    const kept = SAMPLE.filter(({ given, id }) => given.descriptor.includes(`=${id}`));
+    const lost = SAMPLE.filter((search) => !kept.includes(search));
+    expect(Math.min(kept.length, lost.length)).toBeGreaterThan(0);
+    for (const { given, id } of kept) await expectRejection(page, given, id);
+    for (const { id } of lost) {
+      await searchWithEnter(page, id);
+      // The list or the client's page says so, depending on whether the client still has usage.
+      await page.getByText("by another descriptor's limit up to").first().waitFor();
+    }
   });
 });
