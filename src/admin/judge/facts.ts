@@ -60,6 +60,8 @@ export interface ValueBlock {
   readonly blockedClients: readonly SampledClient[];
   /** The limit has gone on allowing its usual requests beside the block, so a later loss has another cause. */
   readonly isHarmless: boolean;
+  /** The fleet's requests per minute that the block rejected just after it was set, or 0 if this replica saw none. */
+  readonly earlyRate: number;
 }
 
 export type Reduction = EditReduction | OverrideReduction;

@@ -21,7 +21,7 @@ import { FEW_CLIENTS, type OverrideBlocks, type ValueBlock } from './facts.ts';
 import type { LimitMonitorDependencies } from './judgment.ts';
 import { identifyLimit } from './last-changes.ts';
 import type { LimitName, TrafficHistory } from './traffic-history.ts';
-import { sparesUsualTraffic } from './value-blocks.ts';
+import { reviewBlock } from './value-blocks.ts';
 
 /** Beyond this, a new block replaces the one that has rejected least. */
 const BLOCKS_PER_LIMIT_MAX = 32;
@@ -74,8 +74,7 @@ export class ValueBlockWatch {
     // A forced mode, and not a block, decides what the limit allows.
     if (!limit || this.#deps.overrides.active.find(domain)?.forced === 'closed') return undefined;
     for (const [value, block] of limit.blocks)
-      if (!block.isHarmless && sparesUsualTraffic(history, block, now))
-        limit.blocks.set(value, { ...block, isHarmless: true });
+      limit.blocks.set(value, reviewBlock(history, block, now));
     return {
       blocks: [...limit.blocks.values()].filter(({ seenMs }) => isRecent(seenMs, now)),
       domainHistory: this.#domainTraffic.find(domain, ''),
@@ -106,7 +105,8 @@ export class ValueBlockWatch {
     }
     const setMs = override.lengthMs === undefined ? now : override.untilMs - override.lengthMs;
     const terms = { value, isScoped: override.domain !== domain, setMs, fromMs: setMs };
-    blocks.set(value, { ...terms, ...startCounts(limit, now), seenMs: now, isHarmless: false });
+    const review = { isHarmless: false, earlyRate: 0 };
+    blocks.set(value, { ...terms, ...startCounts(limit, now), ...review, seenMs: now });
   }
 
   /** What a block has taken from the limit must not be blamed on the blocks that remain, so their counts start over. */

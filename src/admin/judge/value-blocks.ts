@@ -14,7 +14,7 @@ import {
 import { countClients, hashSampledClient } from '../../core/counting/lowest-hashes.ts';
 import { parseWideNetwork } from '../../core/rules/networks.ts';
 import type { DurationMs, WallMs } from '../../core/time.ts';
-import { type Doubt, findDoubt } from './doubts.ts';
+import { type Doubt, findDoubt, SURGE_FACTOR } from './doubts.ts';
 import { HARM_RATIO, type LimitFacts, REQUESTS_MIN, type ValueBlock } from './facts.ts';
 import { findEpisode, listRates, sumLatest } from './minutes.ts';
 import type { ValueBlockVerdict } from './verdict.ts';
@@ -31,6 +31,8 @@ const OWN_REQUESTS_MIN = REQUESTS_MIN / 2;
 const FEW_REQUESTS = 3;
 /** A block must reject requests for this long before the absence of allowed ones means anything. */
 const SILENCE_MS: DurationMs = 10_000;
+/** What a block rejects within this time is taken for the traffic that the operator meant to reject. */
+const EARLY_MS: DurationMs = 3 * MINUTE_MS;
 /** Out of 128 bits, like `Network.bits`: a /16 of IPv4 addresses, and a /32 of IPv6 addresses. */
 const WIDE_BITS_MAX = { ipv4: 112, ipv6: 32 };
 /** The problem names no more blocks than this. */
@@ -85,8 +87,16 @@ export function judgeValueBlocks(facts: LimitFacts, now: WallMs): ValueBlockVerd
   return { ...verdict, episode };
 }
 
+/** Adds what must be remembered about the block after the history has forgotten these minutes. */
+export function reviewBlock(history: LimitHistory, block: ValueBlock, now: WallMs): ValueBlock {
+  const isHarmless = block.isHarmless || sparesUsualTraffic(history, block, now);
+  if (now - block.setMs > EARLY_MS) return { ...block, isHarmless };
+  const { minutes, rejected } = measure(history, block, now);
+  return { ...block, isHarmless, earlyRate: minutes > 0 ? rejected / minutes : 0 };
+}
+
 /** Whether the limit is known to have allowed its usual requests beside the block. */
-export function sparesUsualTraffic(history: LimitHistory, block: ValueBlock, now: WallMs): boolean {
+function sparesUsualTraffic(history: LimitHistory, block: ValueBlock, now: WallMs): boolean {
   const { minutes, allowedMin, requestsMin } = measure(history, block, now);
   const expected = findUsual(history, block.setMs) * minutes;
   return expected >= requestsMin && allowedMin >= (1 - HARM_RATIO) * expected;
@@ -138,8 +148,12 @@ function judgeBlock(facts: LimitFacts, block: ValueBlock, now: WallMs): Finding 
   const { history, overrideBlocks } = facts;
   const measured = measure(history, block, now);
   const { minutes, allowed, rejected, requestsMin } = measured;
-  if (block.isHarmless || !(minutes > 0 && rejected >= requestsMin)) return null;
-  const usual = findReference(history, block, measured, now);
+  if (!(minutes > 0 && rejected >= requestsMin)) return null;
+  const isLate = rejectsLaterTraffic(block, measured, now);
+  if (block.isHarmless && !isLate) return null;
+  const usual = isLate
+    ? (allowed + rejected) / minutes
+    : findReference(history, block, measured, now);
   const lost = Math.min(rejected, usual * minutes - allowed);
   const allowsNothing = allowed === 0 && showsSilence(history, block, now);
   const lostRatio = allowsNothing ? 1 : lost / (usual * minutes);
@@ -152,6 +166,7 @@ function judgeBlock(facts: LimitFacts, block: ValueBlock, now: WallMs): Finding 
     isWide: isWide(block),
     isHistoryShort: isHistoryShort(history, block),
     allowsNothing,
+    isLate: isLate && !allowsNothing,
     lostRatio,
     domainRatio: (usual || rejected / minutes) / domainUsual,
     yesterdayRatio: allowed / minutes / findRateYesterday(history, now),
@@ -161,6 +176,18 @@ function judgeBlock(facts: LimitFacts, block: ValueBlock, now: WallMs): Finding 
   // Such a page rests on the silence alone, so any allowed request ends it.
   const isUsualUnknown = evidence.isHistoryShort && !evidence.isWide;
   return { block, usual: isUsualUnknown ? 0 : usual, doubt: findDoubt('valueBlock', evidence) };
+}
+
+/** A wide block that is set at night takes no usual traffic until the morning, when it rejects far more than at first. */
+function rejectsLaterTraffic(
+  block: ValueBlock,
+  { minutes, allowed, rejected }: Measurement,
+  now: WallMs,
+): boolean {
+  // A replica that has just started has seen too few of the blocked clients.
+  if (now - block.fromMs <= JUDGED_MS || block.rejected < REQUESTS_MIN) return false;
+  const hasGrown = rejected / minutes > SURGE_FACTOR * block.earlyRate;
+  return rejected > allowed && hasGrown && isWide(block);
 }
 
 /** Returns the requests per minute that the limit should allow. Long after a block, traffic falls for other reasons. */

@@ -28,6 +28,7 @@ const limits = file(
 const [SCRAPERS, ALL, BALANCERS] = ['192.0.2.0/24', '10.0.0.0/8', '10.0.0.0/24'];
 const USERS: Stream = { send: 'remote_address=10.0.0.#', clients: 60, rate: 4 };
 const VISITORS: Stream = { send: 'remote_address=203.0.113.#', clients: 4, rate: 1 };
+const HEALTH_CHECK: Stream = { send: 'remote_address=198.51.100.1', rate: 0.2 };
 const CUSTOMERS: Stream = { send: 'customer=c#', clients: 13, rate: 1 };
 const scrape = (from: number): Stream => ({
   send: 'remote_address=192.0.2.#',
@@ -89,7 +90,15 @@ export const BLOCK_SITUATIONS: readonly BlockSituation[] = [
     limits,
     traffic: [USERS, scrape(16)],
     events: { 20: block('192.0.0.0/12') },
-    minutes: [20, 30],
+    minutes: [20, 40],
+  },
+  {
+    name: "a scraper's wide block outlasts a rollout, and yesterday was as quiet",
+    limits,
+    traffic: [VISITORS, { ...scrape(64), rate: 4 }],
+    events: { 62: skipDay, 66: block('192.0.0.0/12'), 84: rollOut },
+    minutes: [66, 90],
+    ticket: 'about as much as a day ago',
   },
   {
     name: 'a scraper that has run for half an hour is blocked, and yesterday was as quiet',
@@ -184,6 +193,19 @@ export const BLOCK_SITUATIONS: readonly BlockSituation[] = [
     ...pagesFor(ALL),
   },
   {
+    name: 'a wide block is set at a quiet time, while a health check passes',
+    limits,
+    traffic: [
+      HEALTH_CHECK,
+      { ...USERS, rate: 0.02 },
+      { ...VISITORS, from: 36 },
+      { ...USERS, from: 36 },
+    ],
+    events: { 16: block(ALL) },
+    minutes: [36, 56],
+    ...pagesFor(ALL, { withinSeconds: 150 }),
+  },
+  {
     name: "a wide block follows a scraper's, and only the wide one is cleared",
     limits,
     traffic: [USERS, scrape(14)],
@@ -236,7 +258,7 @@ export async function checkBlockSituation(
     .toEqual(clears ? [`weir override clear shop '*=${clears}' --reason 'wrong block'`] : []);
   const paging = 'group(ALERTS{severity="page",alertstate="firing"})';
   const complaints = await check([
-    [Math.ceil(onset) + 3, paging, ''],
+    [Math.ceil(onset) + 3 + Math.floor(withinSeconds / 60), paging, ''],
     [endsBy, paging, ''],
     ...(endsBy < end ? [[end, PAGING] as const] : []),
     [end, 'group(changes(ALERTS_FOR_STATE{severity="page"}[1d]) > 0)'],
