@@ -4,7 +4,7 @@ import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
 import { formatRoughDuration } from '../core/rough-duration.ts';
 import type { Counter, Override } from '../gen/weir/admin/v1/admin_pb.ts';
 import type { ImportCounts } from '../gen/weir/admin/v1/customer_pb.ts';
-import type { ListRejectionsResponse } from '../gen/weir/admin/v1/rejection_pb.ts';
+import type { ListRejectionsResponse, Rejection } from '../gen/weir/admin/v1/rejection_pb.ts';
 
 const INTEGER = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 const CLOCK = new Intl.DateTimeFormat('en-US', { timeStyle: 'medium', hourCycle: 'h23' });
@@ -118,6 +118,16 @@ export function listRejectionGaps({ gaps, crowds }: ListRejectionsResponse): str
       `${groupDigits(summary)} rejected too many requests with ${descriptor} to record each client, most recently on ${lastAt && formatDateTime(lastAt)}`,
   );
   return [...unrecorded, ...gaps.map(localizeTimes)].map((gap) => toSentence(`Incomplete: ${gap}`));
+}
+
+/** Returns what stopped replicas did not keep. That says nothing about the client's next request, so it changes no verdict. */
+export function listPastGaps({ pastGaps }: ListRejectionsResponse): string[] {
+  return pastGaps.map((gap) => toSentence(capitalize(localizeTimes(gap))));
+}
+
+/** Whether the client was rejected under another descriptor than its own. A replica of 0.17 names no client. */
+export function hasOtherClient({ client, descriptor }: Rejection): boolean {
+  return client !== '' && client !== descriptor;
 }
 
 /** A crowd is no evidence that the client sends its descriptor. */

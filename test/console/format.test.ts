@@ -1,6 +1,6 @@
 import { create } from '@bufbuild/protobuf';
 import { expect, test } from 'vitest';
-import { groupDigits, isOnlyCrowd } from '../../src/console/format.ts';
+import { groupDigits, hasOtherClient, isOnlyCrowd } from '../../src/console/format.ts';
 import { ListRejectionsResponseSchema } from '../../src/gen/weir/admin/v1/rejection_pb.ts';
 
 test.each([
@@ -19,4 +19,11 @@ test('takes a crowd for a guess, unless a request of the client has its descript
   });
   const descriptors = ['route=export', 'site=all', 'tenant=acme'];
   expect(descriptors.filter((text) => isOnlyCrowd(text, listing))).toEqual(['route=export']);
+});
+
+test('a rejection from 0.17, which names no client, was sent with no other descriptor', () => {
+  const { rejections } = create(ListRejectionsResponseSchema, {
+    rejections: ['', 'site=all', 'user=ann'].map((client) => ({ descriptor: 'site=all', client })),
+  });
+  expect(rejections.map(hasOtherClient)).toEqual([false, false, true]);
 });

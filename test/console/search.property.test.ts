@@ -147,6 +147,35 @@ test('a rejection or an override finds a descriptor with a second open value', a
   expect((await search('ann')).opened).toBe('tenant=bits,user=ann');
 });
 
+test('a typed descriptor is sought in every domain, but in few at once', {
+  tags: 'slow',
+}, async () => {
+  const domains = Array.from({ length: 8 }, (_, index) => `d${index}`);
+  const replica = await startAdminReplica({
+    files: Object.fromEntries(domains.map((name) => [`${name}.yaml`, buildLimits(name)])),
+  });
+  const sources = { ...connect(replica.url, domains), customerApi: null };
+  const allFound = Promise.withResolvers<void>();
+  let [found, asked, open, openMax] = [0, 0, 0, 0];
+  const findDescriptors: SearchSources['ruleApi']['findDescriptors'] = async (request) => {
+    const response = await sources.ruleApi.findDescriptors(request);
+    if (++found === domains.length) allFound.resolve();
+    await allFound.promise;
+    return response;
+  };
+  const listRejections: SearchSources['rejectionApi']['listRejections'] = async (request) => {
+    if (!request.descriptor) return await sources.rejectionApi.listRejections(request);
+    asked += 1;
+    openMax = Math.max(openMax, ++open);
+    const response = await sources.rejectionApi.listRejections(request);
+    open -= 1;
+    return response;
+  };
+  const ruleApi = { ...sources.ruleApi, findDescriptors };
+  await findSuggestions('user=ann', { ...sources, ruleApi, rejectionApi: { listRejections } });
+  expect([asked, openMax]).toEqual([8, 3]);
+});
+
 test('with hashed values, Enter opens a page that has no hash', async () => {
   const folder = createLimitsDirectory({ 'hash.key': 'a secret of at least 16 bytes' });
   const { search } = await startTenants({ VALUE_HASH_KEY_FILE: join(folder, 'hash.key') });

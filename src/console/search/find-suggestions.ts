@@ -4,7 +4,7 @@ import { isAddressKey } from '../../core/envoy-addresses.ts';
 import type { CustomerService } from '../../gen/weir/admin/v1/customer_pb.ts';
 import type { RejectionService } from '../../gen/weir/admin/v1/rejection_pb.ts';
 import type { Rule, RuleService } from '../../gen/weir/admin/v1/rule_pb.ts';
-import { formatRecord, groupDigits, listRejectionGaps } from '../format.ts';
+import { formatRecord, groupDigits, listPastGaps, listRejectionGaps } from '../format.ts';
 import { extractValue, splitDomain } from './query.ts';
 import {
   hasEvidence,
@@ -28,6 +28,8 @@ const DOMAINS_SEARCHED_MAX = 8;
 /** The API lists exact matches first. */
 const RULES_PER_DOMAIN = 5;
 const RECORDS_MAX = 10;
+/** A replica runs at most 16 searches for rejections at once, for all of its users. */
+const DESCRIPTOR_CALLS_OPEN_MAX = 3;
 
 export interface SearchSources {
   readonly domains: readonly string[];
@@ -50,7 +52,11 @@ export interface SearchResult extends Omit<Ranking, 'isCut'> {
 interface Search extends SearchSources {
   /** Why rejections may be missing. */
   readonly gaps: Set<string>;
+  /** What stopped replicas did not keep, which changes no rank. */
+  readonly pastGaps: Set<string>;
   readonly failures: unknown[];
+  /** The searches for a typed descriptor's rejections, one for each domain, in the order of their start. */
+  readonly descriptorCalls: Promise<Suggestion[]>[];
   lacksRejections: boolean;
 }
 
@@ -62,7 +68,14 @@ export async function findSuggestions(
   const text = extractValue(typed);
   const domains = named === '' ? sources.domains : [named];
   const searched = domains.slice(0, DOMAINS_SEARCHED_MAX);
-  const search: Search = { ...sources, gaps: new Set(), failures: [], lacksRejections: false };
+  const search: Search = {
+    ...sources,
+    gaps: new Set(),
+    pastGaps: new Set(),
+    descriptorCalls: [],
+    failures: [],
+    lacksRejections: false,
+  };
   const { gaps, failures } = search;
   // An address with a port can also be a value, such as that of an upstream.
   const values = [...new Set([text, typed.replace(/^\*=(?=.)/, '')])];
@@ -89,6 +102,7 @@ export async function findSuggestions(
   const { suggestions, hasDefault, isCut } = rankSuggestions(all, text);
   const problems = [
     ...gaps,
+    ...search.pastGaps,
     domains.length > searched.length &&
       `Limits and usage were searched in ${searched.length} of ${domains.length} domains. To search one domain, type its name first.`,
     isCut && 'There are more matches. Type more to narrow the search.',
@@ -121,12 +135,24 @@ async function findRejections(
   try {
     const response = await rejectionApi.listRejections({ domain, [field]: text }, { signal });
     for (const gap of listRejectionGaps(response)) search.gaps.add(gap);
+    for (const gap of listPastGaps(response)) search.pastGaps.add(gap);
     return response.rejections.flatMap((rejection) => suggestRejected(rejection, text));
   } catch (error) {
     search.lacksRejections = true;
     search.failures.push(error);
     return [];
   }
+}
+
+function findDescriptorRejections(
+  search: Search,
+  domain: string,
+  text: string,
+): Promise<Suggestion[]> {
+  const turn = Promise.resolve(search.descriptorCalls.at(-DESCRIPTOR_CALLS_OPEN_MAX));
+  const call = turn.then(() => findRejections(search, domain, text, 'descriptor'));
+  search.descriptorCalls.push(call);
+  return call;
 }
 
 /** `domain` is '' for all domains. */
@@ -208,7 +234,7 @@ async function findClients(
       clients.unshift(
         suggestClient(domain, text, text, { detail: 'As typed', rank: Rank.UNKNOWN }),
       );
-    clients.push(...(await findRejections(search, domain, text, 'descriptor')));
+    clients.push(...(await findDescriptorRejections(search, domain, text)));
   }
   if (isTruncated)
     clients.push({

@@ -13,7 +13,7 @@ export interface Evidence {
   readonly rejections: Polled<ListRejectionsResponse>;
 }
 
-/** `none` requires that every source was read in full. */
+/** `none` requires that the counters, the records and the running replicas' rejections were read in full. */
 export function findTraffic(evidence: Evidence): 'seen' | 'none' | 'unknown' {
   const { usage, records, rejections } = evidence;
   const counters = [...(usage?.counters ?? []), ...(records[0]?.coveredCounters ?? [])];
@@ -35,7 +35,7 @@ export function addMissingEvidence(verdict: Verdict, evidence: Evidence): Verdic
   }
   const traffic = findTraffic(evidence);
   if (traffic !== 'none') return traffic === 'seen' ? verdict : { ...verdict, tone: 'neutral' };
-  const text = `This descriptor has no current usage, recent rejection, record or override. If you expected traffic, search for the client’s ID or watch live traffic. ${verdict.text}`;
+  const text = `This descriptor has no current usage, known rejection, record or override. If you expected traffic, search for the client’s ID or watch live traffic. ${verdict.text}`;
   return { tone: 'neutral', title: 'No traffic seen', text };
 }
 
