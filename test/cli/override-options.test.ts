@@ -11,11 +11,10 @@ async function recordRequest(args: readonly string[], env = {}) {
   const requests: object[] = [];
   const { address } = await startHttpServer((request, response) => {
     void json(request).then((body) => {
-      requests.push({
-        method: request.url?.split('/').at(-1),
-        body,
-        token: request.headers.authorization,
-      });
+      const method = request.url?.split('/').at(-1);
+      // Before a client's override, the command searches for the client's rejected requests.
+      if (method !== 'ListRejections')
+        requests.push({ method, body, token: request.headers.authorization });
       return response.end('{"overrides":[],"effects":[],"cleared":[]}');
     });
   });
