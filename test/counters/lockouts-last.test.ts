@@ -28,11 +28,8 @@ function createCharge(key: number, hits: number): Charge {
     window: EPOCH_CALENDAR.getWindow(Unit.HOUR),
     lockoutMs: LOCKOUTS_MS[key] ?? 0,
   };
-  return {
-    ...createInternalCharge({ key: String(key) }, limit, Math.abs(hits)),
-    isRefund: hits < 0,
-    isBinding: true,
-  };
+  const charge = createInternalCharge({ key: String(key) }, limit, Math.abs(hits));
+  return Object.assign(charge, { isRefund: hits < 0, isBinding: true });
 }
 
 function createStaged(charge: CounterStore['charge']): CounterStore {

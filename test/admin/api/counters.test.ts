@@ -164,7 +164,7 @@ test('reports why a counter cannot be read or credited', async () => {
     [2, "weir: missing required argument 'domain'"],
     [2, "weir: missing required argument 'descriptor'"],
     [2, "weir: required option '--reason <text>' not specified"],
-    [2, "weir: missing amount: give --hits or --down-to"],
+    [2, 'weir: missing amount: give --hits or --down-to'],
     [2, expect.stringContaining("weir: invalid --hits 'many': expected an integer")],
     [2, "weir: unknown command 'take'"],
   ]);

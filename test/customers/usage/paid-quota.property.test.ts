@@ -199,7 +199,7 @@ async function startCluster(): Promise<Record<string, string>> {
 }
 
 test.each([
-  ['in memory', 1, () => ({})],
+  ['in memory', 1, () => Promise.resolve({})],
   ['on one Redis', 2, async () => ({ REDIS_URL: `127.0.0.1:${(await startOwnRedis()).port}` })],
   ['on a cluster', 2, startCluster],
 ])(

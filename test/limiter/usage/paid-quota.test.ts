@@ -172,7 +172,7 @@ describe('a lockout', () => {
     );
     /** Sends the requests at once, and returns how many were allowed. */
     const send = async (...texts: string[]): Promise<number> => {
-      const responses = texts.map((text, index) => worlds[index % 2]?.askLater(text));
+      const responses = texts.map((text, index) => worlds[index % 2]!.askLater(text));
       while (replies.length > 0) replies.shift()?.();
       const codes = (await Promise.all(responses)) as RateLimitResponse[];
       return codes.filter(({ overallCode }) => overallCode === Code.OK).length;
