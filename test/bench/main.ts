@@ -7,8 +7,8 @@
  * - `--baseline DIR` compares with another checkout instead of the previous release. That checkout runs twice, to show
  *   the noise. `--baseline none` omits the comparison.
  * - `--rows A,B` measures only these rows, and keeps the saved results of the others. `typical-10`, `typical-50`,
- *   `typical-200`, `import`, `customers`, `cpu-limit`, which needs root, and the SURGE_ROWS of rows.ts run only if named.
- *   `surges` names all of the last.
+ *   `typical-200`, `import`, `customers`, `cpu-limit`, which needs root, and the SURGE_ROWS and STALL_ROWS of rows.ts
+ *   run only if named. `surges` and `stalls` name all of those.
  * - `--report` measures nothing, and formats the saved results again.
  * - `--quick` is short for `--rows 2000,saturation --rounds 1`, and `--customers` for `--rows customers`.
  * - `--leased [--control MAIN]` measures leased limits instead, beside another build's `main.js`.
@@ -37,8 +37,16 @@ import { describePinning, pinGenerator } from './one-core.ts';
 import { measureBackgroundLoad } from './process-usage.ts';
 import { buildPrograms, PREVIOUS } from './programs.ts';
 import { formatProgress, formatReport } from './report.ts';
-import { LOAD_ROWS, type Results, SURGE_ROWS, type Tracing, TYPICAL_ROWS } from './rows.ts';
+import {
+  LOAD_ROWS,
+  type Results,
+  STALL_ROWS,
+  SURGE_ROWS,
+  type Tracing,
+  TYPICAL_ROWS,
+} from './rows.ts';
 import { parsePeer } from './running-peer.ts';
+import { measureStalls } from './stall.ts';
 import { measureSurges } from './surge.ts';
 import { measureTypical } from './typical.ts';
 
@@ -46,10 +54,13 @@ const SAVED = fileURLToPath(new URL('../../.cache/bench-results', import.meta.ur
 const DEFAULT_ROWS = ['idle', ...LOAD_ROWS.map(({ id }) => id)];
 const QUICK_ROWS = ['2000', 'saturation'];
 const SURGE_IDS = SURGE_ROWS.map(({ id }) => id);
+const STALL_IDS = STALL_ROWS.map(({ id }) => id);
+const ROW_SETS: Readonly<Record<string, string[]>> = { surges: SURGE_IDS, stalls: STALL_IDS };
 const ALL_ROWS = [
   ...DEFAULT_ROWS,
   ...TYPICAL_ROWS.map(({ id }) => id),
   ...SURGE_IDS,
+  ...STALL_IDS,
   'import',
   'customers',
   'cpu-limit',
@@ -86,7 +97,7 @@ const { BENCH_OTHER, BENCH_OTHER_PID } = process.env;
 const peer = options.peer ?? (BENCH_OTHER && [BENCH_OTHER, BENCH_OTHER_PID].filter(Boolean).join());
 const rounds = parseInteger('--rounds', options.rounds ?? (options.quick ? '1' : '5'), 1, 99);
 const presetRows = options.customers ? ['customers'] : options.quick ? QUICK_ROWS : undefined;
-const namedRows = options.rows?.split(',').flatMap((row) => (row === 'surges' ? SURGE_IDS : row));
+const namedRows = options.rows?.split(',').flatMap((row) => ROW_SETS[row] ?? row);
 const selectedRows = namedRows ?? presetRows;
 const rows = selectedRows ?? DEFAULT_ROWS;
 const unknown = rows.find((row) => !ALL_ROWS.includes(row));
@@ -133,13 +144,16 @@ async function measure(): Promise<void> {
   const loadRows = LOAD_ROWS.filter(({ id }) => rows.includes(id));
   const surgeRows = SURGE_ROWS.filter(({ id }) => rows.includes(id));
   const typicalRows = TYPICAL_ROWS.filter(({ id }) => rows.includes(id));
+  const stallRows = STALL_ROWS.filter(({ id }) => rows.includes(id));
+  const needsPlain = typicalRows.length + stallRows.length > 0 || rows.includes('import');
   const headers = await recordAllHeaders([
     ...[...loadRows, ...surgeRows].map((row) => row.tracing),
-    ...(typicalRows.length > 0 || rows.includes('import') ? (['plain'] as const) : []),
+    ...(needsPlain ? (['plain'] as const) : []),
   ]);
   await measureTypical(typicalRows, { ...session, headers }).catch(fail('typical'));
   await measureLoads(loadRows, { ...session, headers });
   await measureSurges(surgeRows, { ...session, headers }).catch(fail('surges'));
+  await measureStalls(stallRows, { ...session, headers });
   if (rows.includes('import')) await measureImport({ ...session, headers }).catch(fail('import'));
   if (rows.includes('cpu-limit')) await measureCpuLimit(session).catch(fail('cpu-limit'));
   if (rows.includes('customers'))

@@ -215,6 +215,27 @@ export const SURGE_ROWS: readonly SurgeRow[] = [
   },
 ];
 
+export interface StallRow {
+  /** The name for `--rows`. */
+  readonly id: string;
+  readonly title: string;
+  /** Takes about half of a core, once compiled, on the host of the performance page's figures. */
+  readonly perSecond: number;
+  readonly hasSibling?: boolean;
+  readonly limits?: 'customer_guide';
+}
+
+export const STALL_ROWS: readonly StallRow[] = [
+  { id: 'stall', title: 'One replica', perSecond: 7000 },
+  { id: 'stall-sibling', title: 'With a sibling', perSecond: 7000, hasSibling: true },
+  {
+    id: 'stall-customers',
+    title: "The customer guide's limits",
+    perSecond: 2500,
+    limits: 'customer_guide',
+  },
+];
+
 /** The results of one round. CPU time and network bytes are per request that Redis counted. */
 export interface Figures {
   readonly serviceUs?: number;
@@ -253,6 +274,10 @@ export interface Figures {
   readonly capacity?: number;
   /** The over-limit calls that were not rejected within Envoy's default timeout. */
   readonly letThroughPercent?: number;
+  /** The main thread's CPU use before Redis stalls. */
+  readonly corePercent?: number;
+  /** The calls that were decided without Redis, per call that arrived while Redis was stopped. */
+  readonly degradedRatio?: number;
 }
 export type Figure = keyof Figures;
 

@@ -19,6 +19,8 @@ export interface FloodTarget {
   readonly port: number;
   /** Replaces the generator's own minimal headers. */
   readonly headers?: HeaderBlocks | undefined;
+  /** Replace the generator's own requests. Each has its gRPC prefix. */
+  readonly messages?: readonly Uint8Array[];
 }
 
 /** The scheduled calls of one class, and those that were allowed or rejected in time. */
@@ -30,14 +32,19 @@ export interface ClassReport {
 
 /** `classes` are the CLASS arguments of flood.c. */
 export async function runFlood(
-  { program, port, headers }: FloodTarget,
+  { program, port, headers, messages }: FloodTarget,
   seconds: number,
   ...classes: readonly string[]
 ): Promise<Readonly<Record<string, ClassReport>>> {
   const directory = mkdtempSync(join(tmpdir(), 'weir-flood-'));
-  const path = join(directory, 'headers');
-  if (headers !== undefined) writeFileSync(path, encodeBlocks(headers));
-  const env = headers === undefined ? {} : { FLOOD_HEADERS: path };
+  const save = (name: string, blocks: readonly Uint8Array[]): string => {
+    writeFileSync(join(directory, name), encodeBlocks(blocks));
+    return join(directory, name);
+  };
+  const env = {
+    ...(headers && { FLOOD_HEADERS: save('headers', [headers.first, ...headers.cycle]) }),
+    ...(messages && { FLOOD_MESSAGES: save('messages', messages) }),
+  };
   const args = [String(port), String(seconds), ...classes];
   const { stdout } = await promisify(execFile)(program, args, { env }).finally(() =>
     rmSync(directory, { recursive: true }),
@@ -45,8 +52,8 @@ export async function runFlood(
   return (JSON.parse(stdout) as { classes: Record<string, ClassReport> }).classes;
 }
 
-function encodeBlocks({ first, cycle }: HeaderBlocks): Buffer {
+function encodeBlocks(blocks: readonly Uint8Array[]): Buffer {
   return Buffer.concat(
-    [first, ...cycle].flatMap((block) => [Buffer.of(block.length >> 8, block.length), block]),
+    blocks.flatMap((block) => [Buffer.of(block.length >> 8, block.length), block]),
   );
 }

@@ -6,7 +6,8 @@
  *   CLASS: name,calls/s,first connection,connections,descriptor key,distinct values (0: unique per call)[,from,to]
  *
  * FLOOD_HEADERS names a file of header blocks to replay, each preceded by its length in two bytes. A connection sends the
- * first block once, and then cycles through the others.
+ * first block once, and then cycles through the others. FLOOD_MESSAGES names a file of gRPC messages in the same form,
+ * which every class cycles through instead of building its own.
  *
  * Prints JSON with each class's scheduled calls and its OK, OVER_LIMIT and error responses within 20 ms, in total and
  * per 100 ms. It respects the server's stream limit, and a call that gets no stream in time fails.
@@ -130,22 +131,28 @@ static void putRequestHead(Connection *to, uint32_t stream, int isFirst) {
   putFrame(to, HEADERS, 4, stream, block, length);
 }
 
-#define BLOCKS_MAX 1024
-static const uint8_t *blocks[BLOCKS_MAX];
-static int blockCount;
+#define BLOCKS_MAX 65536
+#define BLOCK_BYTES_MAX (16 << 20)
+static const uint8_t *blocks[BLOCKS_MAX], *messages[BLOCKS_MAX];
+static int blockCount, messageCount;
 
-static void readBlocks(const char *path) {
-  static uint8_t bytes[BUFFER];
+/* Returns the number of blocks in the file that the variable names, or 0 if it is not set. */
+static int readBlocks(const char *variable, const uint8_t **into, int countMin) {
+  const char *path = getenv(variable);
+  if (path == NULL) return 0;
+  uint8_t *bytes = malloc(BLOCK_BYTES_MAX);
   FILE *file = fopen(path, "rb");
-  size_t length = file == NULL ? 0 : fread(bytes, 1, sizeof bytes, file), at = 0;
-  for (; at + 2 <= length && blockCount < BLOCKS_MAX; at += 2 + (bytes[at] << 8 | bytes[at + 1])) {
-    blocks[blockCount++] = bytes + at;
+  size_t length = file == NULL ? 0 : fread(bytes, 1, BLOCK_BYTES_MAX, file), at = 0;
+  int count = 0;
+  for (; at + 2 <= length && count < BLOCKS_MAX; at += 2 + (bytes[at] << 8 | bytes[at + 1])) {
+    into[count++] = bytes + at;
   }
-  if (at != length || blockCount < 2) {
-    fprintf(stderr, "invalid FLOOD_HEADERS '%s': expected a file of 2 to %d header blocks\n", path, BLOCKS_MAX);
+  if (at != length || count < countMin) {
+    fprintf(stderr, "invalid %s '%s': expected a file of %d to %d blocks\n", variable, path, countMin, BLOCKS_MAX);
     exit(2);
   }
   fclose(file);
+  return count;
 }
 
 static void putRecordedHead(Connection *to, uint32_t stream, uint32_t call) {
@@ -316,10 +323,12 @@ static void makeCall(Connection *connection, Class *class, double due) {
   }
   connection->calls[call % CALLS] = (Call){.due = due, .class = class - classes, .isOpen = 1};
   connection->open++;
-  connection->window -= class->bodyLength;
+  const uint8_t *message = messageCount > 0 ? messages[class->made % messageCount] : NULL;
+  int length = message == NULL ? class->bodyLength : message[0] << 8 | message[1];
+  connection->window -= length;
   if (blockCount > 0) putRecordedHead(connection, stream, call);
   else putRequestHead(connection, stream, call == 0);
-  putFrame(connection, DATA, 1, stream, class->body, class->bodyLength);
+  putFrame(connection, DATA, 1, stream, message == NULL ? class->body : message + 2, length);
 }
 
 /* Sends the calls that are due. A call waits for a free stream until its deadline. */
@@ -369,7 +378,8 @@ int main(int count, char **words) {
   port = atoi(words[1]);
   double seconds = atof(words[2]);
   for (int i = 3; i < count; i++) readClass(words[i], seconds);
-  if (getenv("FLOOD_HEADERS") != NULL) readBlocks(getenv("FLOOD_HEADERS"));
+  blockCount = readBlocks("FLOOD_HEADERS", blocks, 2);
+  messageCount = readBlocks("FLOOD_MESSAGES", messages, 1);
   poller = epoll_create1(0);
   chance ^= (uint64_t)(now() * 1e9);
   for (int i = 0; i < connectionCount; i++) {
