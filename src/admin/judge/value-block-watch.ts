@@ -86,7 +86,7 @@ export class ValueBlockWatch {
     const id = identifyLimit(domain, rule);
     const known = this.#limits.get(id);
     if (known ? known.blocks.has(value) : this.#limits.size >= WATCHED_LIMITS_MAX) return;
-    // Whoever blocks a single client means to reject it.
+    // A block of a single client rejects that client on purpose.
     if (clients.length <= FEW_CLIENTS && parseWideNetwork(value) === null) return;
     const override = this.#findOverride(domain, value);
     if (override === undefined) return;
